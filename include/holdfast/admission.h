@@ -15,8 +15,8 @@
 
 struct admission_config {
     bool auth; /* True if clients must authenticate (--auth). */
-    /* The file with the tokens that may do everything.  With NULL or "", there are no such
-     * tokens. */
+    /* The path of the file with the root tokens, which have every permission.  With NULL or "",
+     * there are no root tokens. */
     const char *root_token_file;
     /* A login token, which a user gets for a password, expires when it is unused for this long. */
     uint64_t login_ttl_ms;
@@ -82,19 +82,21 @@ void admission_renew_login(struct admission *admission, const struct credential 
 
 enum { SEALED_TOKEN_MAX = 292 }; /* The maximum size of an encrypted token, in bytes. */
 
-/* Encrypts the token in the header `authorization`, for use in a cookie.  `credential` must come
- * from admission_identify for the same header.  Unless it is a root token, the node must also have
- * checked `credential`, because that check fills in the salt.  The caller owns the returned blob.
- * Returns NULL if memory is exhausted. */
+/* Encrypts the token from the Authorization header `authorization`, for use in a cookie.
+ * `credential` must be the result of admission_identify for that header.  Except for a root token,
+ * the node must already have verified `credential`, which fills in the salt for the encryption key.
+ * The caller owns the returned blob.  Returns NULL if memory is exhausted. */
 struct blob *admission_seal(const char *authorization, const struct credential *credential);
 /* Like admission_identify, but takes the encrypted token from a cookie.  Returns false if `sealed`
- * is invalid.  A root token is decrypted at once.  A token of the cluster can be decrypted only
- * with data that the node stores.  So *out keeps a pointer to `sealed`, and matches no identity
- * until admission_unseal has succeeded. */
+ * is invalid.
+ *
+ * A root token is decrypted at once.  Decrypting any other token needs data from the node's state.
+ * In that case *out keeps a pointer to `sealed`, and matches no identity until admission_unseal has
+ * succeeded. */
 bool admission_identify_sealed(struct admission *admission, const struct blob *sealed,
                                uint64_t now_ms, struct credential *out);
-/* Decrypts the token in credential->sealed, and fills in `credential` from it.  `stored` is the
- * token that the cluster stores under credential->id, from which the decryption key is derived.  If
+/* Decrypts the token in `credential->sealed`, and fills in `credential` from it.  The decryption
+ * key is derived from `stored`, which is the cluster's record of the token `credential->id`.  If
  * decrypting fails, or yields a login token that has expired, `credential` is left unchanged. */
 void admission_unseal(struct admission *admission, struct credential *credential,
                       const struct auth_token *stored, uint64_t wall_ms);
@@ -117,13 +119,14 @@ uint64_t admission_address_key(const struct admission *admission, const char *ad
  * wait. */
 uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
                          uint64_t now_ms);
-/* Counts further bytes against the limits of an admitted request's client, such as the bytes of the
- * response or of values that the request copies.  This may delay the client's later requests. */
+/* Counts additional bytes against a client's rate limits after its request was admitted.  Examples
+ * are the response, and stored values that the request copies.  This may delay the client's later
+ * requests. */
 void admission_charge(struct admission *admission, uint64_t client_key, uint64_t bytes,
                       uint64_t now_ms);
-/* Checks the limits on bytes again for a request that has been admitted.  `own` is the number of
- * bytes already counted for this request, which are not held against it.  Returns 0 if the request
- * may proceed, and otherwise the milliseconds to wait. */
+/* Checks the byte rate limits again for a request that has already been admitted.  `own` is the
+ * number of bytes that were counted for this request so far; the check ignores those.  Returns 0 if
+ * the request may proceed, and otherwise the milliseconds to wait. */
 uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key, size_t own,
                                  uint64_t now_ms);
 bool admission_limits_bytes(const struct admission *admission);
@@ -131,10 +134,10 @@ bool admission_limits_bytes(const struct admission *admission);
  * admission_admit and admission_charge. */
 bool admission_has_limits(const struct admission *admission);
 
-/* The next three functions slow down the guessing of tokens.  They count failed authentications for
- * each address.  After too many failures in a short time, the address is locked out: a wrong token
- * gets the response "wait" instead of "wrong".  admission_lockout_ms returns the remaining wait, or
- * 0.
+/* The next three functions slow down the guessing of tokens, by counting failed authentications for
+ * each address.  After too many failures in a short time, the address is locked out.  A wrong token
+ * from that address then gets a response that asks the client to wait, instead of saying that the
+ * token is wrong.  admission_lockout_ms returns the remaining time of the lockout, or 0.
  *
  * admission_has_failures is a cheap check to make first.  If it returns false, no address is locked
  * out. */
@@ -142,15 +145,15 @@ bool admission_has_failures(const struct admission *admission, uint64_t now_ms);
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms);
 uint64_t admission_lockout_ms(struct admission *admission, const char *address, uint64_t now_ms);
 
-/* Returns the number under which failed password logins are counted.  It depends on the address and
- * on the user's name, so that one client with a wrong password does not lock out all users on its
- * machine. */
+/* Returns the key under which failed password logins are counted.  The key depends on both the
+ * address and the user's name, so that one client with a wrong password does not lock out all users
+ * on its machine. */
 uint64_t admission_login_key(const struct admission *admission, const char *address,
                              struct slice name);
-/* Returns a hash that identifies one guess: this password for this user from this address.  The
- * hash changes when the user gets a new password.  If admission_guess_has_failed knows the hash,
- * the caller can refuse the login without the slow password hashing.  It need not count the failure
- * again, because repeating a wrong password tells an attacker nothing. */
+/* Returns a hash that identifies one login attempt: this password for this user from this address.
+ * The hash changes when the user gets a new password.  If admission_guess_has_failed returns true
+ * for the hash, the caller can refuse the login without the slow password hashing.  The caller need
+ * not count that failure again, because repeating a wrong password tells an attacker nothing. */
 uint64_t admission_guess_key(const struct admission *admission, uint64_t login_key,
                              struct slice name, const struct auth_token *user,
                              struct slice password);

@@ -26,7 +26,7 @@ struct tls;
 struct reloaded {
     char changed[1024], needs_restart[1024];
     char files[256]; /* The options whose certificate or key files were read again. */
-    /* A message that says which changed options were not applied, and why.  Empty if none was
+    /* A message that says which changed options were not applied, and why.  Empty if no option was
      * refused. */
     char refused[1600];
 };
@@ -79,7 +79,8 @@ struct api_config {
     const char *http_addr;    /* The host:port at which clients reach this node. */
     /* The TLS settings of the client port.  If NULL, the port serves plain HTTP. */
     struct tls *tls;
-    /* The TLS settings of the links to other nodes.  The server only reports on them. */
+    /* The TLS settings of the links to other nodes.  The API server makes no connections with them,
+     * and only shows them in its responses. */
     const struct tls *peer_tls;
     /* The address of a second port, without TLS, that serves only health probes and metrics.  May
      * be NULL. */
@@ -108,24 +109,24 @@ void api_trace_forwarded(struct tracer *tracer, const struct op *op, uint64_t to
 void api_reconfigure(struct api *api, const struct api_config *config);
 /* Returns the client port's number, which the kernel chose if the configuration had port 0. */
 uint16_t api_port(const struct api *api);
-/* Begins the shutdown.  From now on, a new request gets a 503 shutting_down, and its connection is
- * closed. */
+/* Begins the shutdown.  From now on, each new request is answered with the error 503
+ * "shutting_down", and its connection is closed. */
 void api_stop(struct api *api);
 /* Returns true if all requests are answered and all responses have been sent. */
 bool api_idle(struct api *api);
-/* Stops the HTTP threads, ends the streaming responses, and hands the node what the threads had
- * still queued for it.  Call this after the event loop has stopped, and before freeing the node and
- * its stores. */
+/* Stops the HTTP threads and ends the streaming responses.  Requests that the threads had queued
+ * for the node are then submitted to it.  Call this after the event loop has stopped, and before
+ * freeing the node and its stores. */
 void api_detach(struct api *api);
-/* Frees the server, and does nothing if `api` is NULL.  Requests that are still open fail with
- * shutting_down, and writes among them report an unknown outcome.
+/* Frees the server, and does nothing if `api` is NULL.  Requests that are still open fail with the
+ * error "shutting_down"; open writes also report that their outcome is unknown.
  *
  * After api_detach, the node and the server may be freed in either order, but the node must not run
  * in between.  If the node is freed first, it completes the open requests itself. */
 void api_free(struct api *api);
 
-/* These two convert a struct survivor to and from a JSON object.  A survivor (node.h) is a node
- * that still belongs to a cluster that has since been restored or recovered without it.
+/* The two functions below convert a struct survivor to and from a JSON object.  A survivor (node.h)
+ * is a node of an old cluster that was left out when that cluster was restored or recovered.
  * api_read_survivor returns false if the object is invalid. */
 struct cJSON;
 struct json;

@@ -48,8 +48,9 @@ struct credential {
      * keepalives, continues after the user's password has changed. */
     bool is_confirmed;
     struct {
-        /* These fields are set for a login token, which a user gets in exchange for a password.
-         * `key` is a hash of the token, or 0 for any other kind of credential. */
+        /* These fields are set if the credential is a login token, which a user gets in exchange
+         * for a password.  `key` is a hash of the login token.  It is 0 for any other kind of
+         * credential. */
         uint64_t key, issued_ms;
     } login;
     uint64_t id;
@@ -58,9 +59,10 @@ struct credential {
      * admission_seal needs it to encrypt the token for a cookie. */
     unsigned char salt[AUTH_SALT_SIZE];
     char name[IDENTITY_NAME_MAX + 1];
-    /* The encrypted token, if the request authenticates with the cookie that browsers use for
-     * watches.  Otherwise NULL.  While it is set, only `id` is known.  The node decrypts the token
-     * through node_host.unseal when it checks the credential.  The blob belongs to the request. */
+    /* Browsers authenticate watches with a cookie that holds an encrypted token.  This is that
+     * encrypted token, or NULL if the request does not use the cookie.  While it is set, only the
+     * field `id` is known.  The node decrypts the token with node_host.unseal when it checks the
+     * credential.  The request owns the blob. */
     const struct blob *sealed;
     /* A hash of the watch cookie, or 0 if the request has none.  Unlike `sealed`, it stays set
      * after the token has been decrypted. */
@@ -83,9 +85,11 @@ enum auth_area {
     AREA_ALL = AREA_MEMBERS | AREA_BACKUP | AREA_AUTH | AREA_OPERATE,
 };
 
-/* What a permission allows on its keys.  ACCESS_WRITE includes reading, and ACCESS_WRITE_ONLY does
- * not.  The auth_allows_* functions take only ACCESS_READ or ACCESS_WRITE, to ask about reading or
- * about writing. */
+/* What a permission allows on its keys.  ACCESS_WRITE allows reading and writing.
+ * ACCESS_WRITE_ONLY allows only writing.
+ *
+ * The auth_allows_* functions do not accept ACCESS_WRITE_ONLY.  Pass them ACCESS_READ to ask about
+ * reading, or ACCESS_WRITE to ask about writing. */
 enum auth_access { ACCESS_READ = 1, ACCESS_WRITE = 2, ACCESS_WRITE_ONLY = 3 };
 const char *auth_access_name(enum auth_access access);
 
@@ -131,9 +135,11 @@ struct auth_token {
     bool certificate;
     /* The SHA-256 of the token's secret.  It is all zeros if `certificate` is true. */
     unsigned char digest[AUTH_DIGEST_SIZE];
-    /* For a user, the version number of the password: it starts at 1, and grows with each new
-     * password.  It is 0 for an identity without a password.  A user's secret is derived from the
-     * password and `salt`.  A user may also authenticate with a client certificate for its name. */
+    /* The version number of a user's password, or 0 for an identity without a password.  It starts
+     * at 1, and grows with each new password.
+     *
+     * A user's secret is derived from the password and `salt`.  A user may also authenticate with a
+     * client certificate for the user's name. */
     uint32_t generation;
     unsigned char salt[AUTH_SALT_SIZE];
     /* When the token expires, in milliseconds since 1970.  0 means that it never expires. */
@@ -153,7 +159,8 @@ const struct auth_role *auth_root_role(void);
  * IDENTITY_NAME_MAX bytes of UTF-8 without control characters, and must not be "root". */
 bool auth_name_valid(struct slice name);
 bool auth_name_is_root(struct slice name);
-/* Returns true if `name` passes auth_name_valid or is "root", which etcd's clients may store. */
+/* Returns true if `name` passes auth_name_valid or is "root".  Clients of etcd's API may create a
+ * user or a role named "root". */
 bool auth_name_storable(struct slice name);
 /* The next three functions return true if all fields are within their limits and consistent with
  * each other.  They do not check whether a role that a token names exists. */
@@ -170,7 +177,7 @@ const char *auth_area_name(uint32_t area);
 /* ---- what a request needs besides permissions on the keys that it names */
 
 struct auth_need {
-    bool identity; /* True if the client must be authenticated, no matter as which identity. */
+    bool identity; /* True if the client must be authenticated.  Any identity will do. */
     uint32_t areas;
 };
 

@@ -57,12 +57,13 @@ int backup_file_fail(const struct backup_file *backup, enum err err);
  * NULL if they are valid, and otherwise a text that describes the fault. */
 const char *backup_file_check_index(uint64_t index, uint64_t term);
 
-/* Reads the timeline and the revision from the beginning of a backup, without verifying the rest.
- * Returns false if the file cannot be read, or does not begin like a backup in a format that this
- * program knows. */
+/* Reads the backup's position (see struct backup_position) from the beginning of the file, without
+ * verifying the rest.  Returns false if the file cannot be read, or does not begin like a backup in
+ * a format that this program knows. */
 bool backup_file_read_position(const char *path, struct backup_position *out);
-/* Returns false only if the file is absent, or is certainly not a backup of any release.  So it
- * returns true for a damaged backup, and for a file that this user may not read. */
+/* Returns true unless the file is absent, or is certainly not a backup made by any release of
+ * Holdfast.  So it also returns true for a damaged backup, and for a file that this user may not
+ * read. */
 bool backup_file_may_be_backup(const char *path);
 
 /* Finds the revision of this backup that `at`, the value of --at, refers to.  If `at` is NULL, that

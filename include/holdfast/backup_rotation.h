@@ -18,11 +18,12 @@
 enum backup_fate {
     BACKUP_RECENT,  /* The backup is kept, because it is one of the newest. */
     BACKUP_EXPIRED, /* The backup is to be deleted. */
-    /* The remaining values protect a backup: it is kept at any age, and does not count toward the
-     * number given with --keep. */
+    /* The values below are reasons to protect a backup.  A protected backup is kept at any age, and
+     * does not count toward the number given with --keep. */
     BACKUP_OTHER_TIMELINE,
     BACKUP_LATER_REVISION,
-    BACKUP_UNREADABLE, /* The file may be from a later release, or belong to another user. */
+    /* The file cannot be read.  It may be from a later release, or belong to another user. */
+    BACKUP_UNREADABLE,
 };
 
 /* Returns BACKUP_EXPIRED if the backup at `newest` continues the history of the one at `old`, so

@@ -28,10 +28,11 @@
 /* The caller identifies each client by an arbitrary 64-bit number.  This bit is set in the number
  * of an authenticated client, and clear in that of an anonymous one. */
 #define CLIENT_IDENTITY (UINT64_C(1) << 63)
-/* Returns the limit to give to budget_init if the total use must stay within `ceiling`.  The total
- * can reach 1.5 times the limit: authenticated clients may hold the limit, anonymous clients an
- * eighth of it, and both may overdraw by a third.  Anonymous clients that were there first can push
- * the total above `ceiling`, until they have been evicted. */
+/* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.  The total
+ * can reach 1.5 times the limit: authenticated clients may hold the whole limit, anonymous clients
+ * another eighth, and each group may exceed its share by a third.  Anonymous clients may have taken
+ * more than an eighth before the authenticated clients arrived.  The total can then exceed
+ * `ceiling` until those anonymous clients are evicted. */
 #define BUDGET_BELOW(ceiling) ((ceiling) / 3 * 2)
 
 struct budget {
@@ -40,9 +41,9 @@ struct budget {
     RB_HEAD(budget_clients, budget_holder) clients;
     struct budget_pool {
         uint64_t used;
-        /* True if a client with a small share has asked for more than the pool's limit allows, so
-         * the largest holder must give something up.  Cleared when the pool is within its limit
-         * again. */
+        /* True if a client that holds little has asked for an amount that would take the pool over
+         * its limit.  The client that holds the most must then give some up.  Cleared when the pool
+         * is within its limit again. */
         bool contested;
         RB_HEAD(budget_amounts, budget_holder) amounts;
     } identities, anonymous;
@@ -63,10 +64,10 @@ struct budget_victim {
     /* How much must be freed now to get back to the limit.  0 if nothing needs to be freed. */
     uint64_t excess;
 };
-/* Returns the client that the caller should evict first, and how much that client holds.  It is the
- * largest anonymous holder while anonymous clients have more than their guaranteed eighth, and
- * otherwise the largest authenticated holder.  An overdraft among authenticated clients is always
- * repaid by one of them. */
+/* Returns the client that the caller should evict first, and how much that client holds.  While
+ * anonymous clients together hold more than their guaranteed eighth of the limit, the victim is the
+ * largest of them.  Otherwise it is the largest authenticated client.  As an exception, if the
+ * authenticated clients have overdrawn the limit, the victim is always one of them. */
 struct budget_victim budget_victim(struct budget *budget);
 
 #endif

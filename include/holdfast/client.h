@@ -119,8 +119,8 @@ enum holdfast_error {
     HOLDFAST_SERVER_ERROR,
     HOLDFAST_NO_MEMORY,
     /* The request conflicts with the current state (HTTP 409).  For example, a membership change is
-     * invalid or not possible now, or an add found a value that is not an integer or would leave
-     * its bounds. */
+     * invalid or not possible now.  Or an "add" operation found a value that is not an integer, or
+     * its sum would be out of bounds. */
     HOLDFAST_CONFLICT,
     HOLDFAST_UNAUTHENTICATED, /* The request had no valid token or client certificate (HTTP 401). */
     /* The client lacks a permission (HTTP 403).  The result's message names the permission. */
@@ -194,8 +194,8 @@ struct holdfast_options {
     bool insecure;  /* If true, the token may also be sent over plain HTTP to other machines. */
     uint64_t flags; /* Either 0 or HOLDFAST_NO_IDEMPOTENCY_KEYS. */
 };
-/* With this flag, the library generates no idempotency keys.  It then never retries a write that
- * may have been applied, unless the caller supplies a key. */
+/* With this flag, the library generates no idempotency keys.  A write that may have been applied is
+ * then never retried, unless the caller has supplied its own idempotency key. */
 enum { HOLDFAST_NO_IDEMPOTENCY_KEYS = 1 };
 #define HOLDFAST_OPTIONS_INIT                                                                      \
     {                                                                                              \
@@ -255,9 +255,9 @@ struct holdfast_call {
      * expires.  If `ttl_ms` is HOLDFAST_TTL_KEEP, the put leaves the key's expiry as it is. */
     uint64_t ttl_ms;
     const char *lease;
-    /* The cluster applies all writes with the same idempotency key only once.  The key has 1 to 64
-     * visible ASCII characters.  With NULL, the library generates a key that covers the retries
-     * within this call. */
+    /* If several writes have the same idempotency key, the cluster applies only one of them.  The
+     * key has 1 to 64 visible ASCII characters.  With NULL, the library generates a key, which
+     * protects only the retries within this call. */
     const char *idempotency_key;
     /* Makes a get or a list read the data as it was in the past.  The text is a revision ("4711"),
      * a time ("2026-12-25T09:30:00Z"), an age ("15m") or "now".  NULL means now. */
@@ -313,11 +313,11 @@ struct holdfast_reverted_key {
     struct holdfast_bytes key;
 };
 
-/* The report of holdfast_revert: which keys it changed, or would change after a dry run. */
+/* The report of holdfast_revert: the keys that it changed or, in a dry run, would have changed. */
 struct holdfast_reverted {
     uint64_t to;                    /* The earlier revision whose state was restored. */
     const char *time;               /* The time of the revision `to`, or "" if it is not known. */
-    uint64_t put, deleted, skipped; /* The number of keys for each action. */
+    uint64_t put, deleted, skipped; /* The numbers of keys that were put, deleted and left alone. */
     /* The affected keys in key order, but at most 100 for each action. */
     const struct holdfast_reverted_key *keys;
     size_t n_keys;
@@ -360,9 +360,9 @@ struct holdfast_op_result {
     uint64_t deleted; /* The number of keys that a delete or a delete by prefix removed. */
     bool created;     /* True if a set, an add or an append created the key. */
     bool more;        /* True if a list has further keys beyond its limit. */
-    /* How many items of `holdfast_result.kvs` belong to this operation.  They follow the items of
-     * the earlier operations.  A list has one item for each key, and a pop with `extras->to` has
-     * one for the key that it created under `to`. */
+    /* The number of items in `holdfast_result.kvs` that belong to this operation.  They follow the
+     * items of the earlier operations.  A list operation has one item for each key.  A pop
+     * operation that moves a key to the prefix `extras->to` has one item, for the new key. */
     uint32_t n_kvs;
 };
 
@@ -445,10 +445,10 @@ struct holdfast_result {
 
     /* holdfast_history returns `count` changes here, newest first. */
     const struct holdfast_past_change *changes;
-    /* The oldest revision that can still be read, and its time ("" if not known).  They are set by
-     * holdfast_history, and with the error HOLDFAST_COMPACTED.  holdfast_compact sets them to the
-     * oldest revision after the compaction, and `count` to the number of revisions that it
-     * discards. */
+    /* The oldest revision that can still be read, and its time ("" if not known).  holdfast_history
+     * sets both fields, and so does any call that fails with HOLDFAST_COMPACTED.  holdfast_compact
+     * sets them to the oldest revision after the compaction, and sets `count` to the number of
+     * revisions that it discards. */
     uint64_t oldest_revision;
     const char *oldest_time;
     const struct holdfast_reverted *reverted; /* Only holdfast_revert sets this pointer. */
@@ -503,9 +503,10 @@ struct holdfast_range {
     bool keys_only;
     bool count_only;
     bool descending;
-    /* If set, only one level of a hierarchy is listed, like a directory.  Keys that contain the
-     * delimiter after `prefix` are cut after it, and returned in the result's `prefixes`.  For
-     * example, the delimiter "/" turns "a/1" and "a/2" into the prefix "a/". */
+    /* If set, only one level of a hierarchy is listed, like a directory.  If a key contains the
+     * delimiter somewhere after `prefix`, only its part up to and including that delimiter is
+     * returned, in the result's `prefixes`.  For example, the delimiter "/" turns "a/1" and "a/2"
+     * into the prefix "a/". */
     struct holdfast_bytes delimiter;
     /* If set, only keys that match this pattern are listed.  `*` matches any bytes except `/`, `**`
      * matches any bytes, and a backslash makes the next byte literal. */
@@ -522,7 +523,7 @@ struct holdfast_range {
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
                                       const struct holdfast_call *call);
 
-/* Further arguments that only two types of operation take. */
+/* Extra arguments for HOLDFAST_OP_ADD_WITHIN and HOLDFAST_OP_POP. */
 struct holdfast_op_extras {
     /* The bounds of the sum for HOLDFAST_OP_ADD_WITHIN, as decimal text.  NULL means no bound. */
     const char *min, *max;
@@ -538,9 +539,10 @@ struct holdfast_op_extras {
 struct holdfast_op {
     enum holdfast_op_type type;
     struct holdfast_bytes key;
-    /* For a set or an append, the value to write.  For an add, the number to add as decimal text
-     * (empty means 1).  For a list, the most keys to return as decimal text (empty means 1,000).
-     * For a pop with `extras->to`, the value of the key that it creates under `to`. */
+    /* For a set or an append, this is the value to write.  For an add, it is the number to add, as
+     * decimal text (empty means 1).  For a list, it is the maximum number of keys, as decimal text
+     * (empty means 1,000).  For a pop with `extras->to`, it is the value of the new key under
+     * `to`. */
     struct holdfast_bytes value;
     /* If true, the whole batch fails unless the key is at `if_revision`.  A condition is not
      * allowed on an operation with a prefix or with `extras`, nor in a transaction. */
@@ -550,8 +552,8 @@ struct holdfast_op {
         /* Only HOLDFAST_OP_POP and HOLDFAST_OP_ADD_WITHIN use `extras`.  It may be NULL. */
         const struct holdfast_op_extras *extras;
     };
-    /* `ttl_ms` and `lease` make the key expire that this operation sets or creates: after `ttl_ms`,
-     * or when the lease with that id ends.  With 0 and NULL, the key never expires. */
+    /* The key that this operation sets or creates expires after `ttl_ms`, or when the lease with
+     * the id `lease` ends.  If `ttl_ms` is 0 and `lease` is NULL, the key never expires. */
     uint64_t ttl_ms;
     const char *lease;
 };
@@ -624,8 +626,8 @@ struct holdfast_result *holdfast_compact(struct holdfast *db, const char *to, bo
 
 /* ---- transactions */
 
-/* The property of a key that a transaction's comparison tests.  For an absent key, both revisions
- * and the version count as 0, and every comparison of its value fails. */
+/* The property of a key that a transaction's comparison tests.  For an absent key, the revision,
+ * the create revision and the version count as 0, and every comparison of the value fails. */
 enum holdfast_aspect {
     HOLDFAST_IS_PRESENT,
     HOLDFAST_IS_ABSENT,
@@ -637,7 +639,7 @@ enum holdfast_aspect {
     HOLDFAST_IS_UNLEASED,
     /* Compares the key's value as a decimal integer.  An absent key counts as 0. */
     HOLDFAST_HAS_NUMBER,
-    /* Compares the number of keys that have a prefix.  `is_prefix` must be true. */
+    /* Compares the number of keys that begin with the given prefix.  `is_prefix` must be true. */
     HOLDFAST_HAS_COUNT,
 };
 
@@ -691,13 +693,13 @@ struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_b
 /* Returns the Raft state and counters of one node in `status`.  Set `call->node` to choose the
  * node. */
 struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfast_call *call);
-/* Returns the cluster's `members`.  The handle learns their addresses, unless it was opened with
- * `only_endpoints`. */
+/* Returns the cluster's members in the result's `members`.  `db` also adds their addresses to the
+ * nodes that it knows, unless it was opened with `only_endpoints`. */
 struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast_call *call);
 
-/* Finds the prefixes under `prefix` that have the most bytes and the most keys, counting from the
- * key `start` on.  Both arguments may be empty.  The result's `json` has the response of GET
- * /usage. */
+/* Finds out which key prefixes under `prefix` hold the most bytes and the most keys.  The scan
+ * begins at the key `start`.  `prefix` and `start` may be empty.  The result's `json` has the
+ * response of GET /usage. */
 struct holdfast_result *holdfast_usage(struct holdfast *db, struct holdfast_bytes prefix,
                                        struct holdfast_bytes start,
                                        const struct holdfast_call *call);
@@ -707,9 +709,9 @@ struct holdfast_result *holdfast_usage(struct holdfast *db, struct holdfast_byte
 struct holdfast_result *holdfast_document(struct holdfast *db, const char *path,
                                           const struct holdfast_call *call);
 
-/* Sends any other request of holdfast-api(7) that changes something.  `method` is "POST", "PUT" or
- * "DELETE".  If `json.data` is NULL, the request has no body.  The result's `json` has the body of
- * the response. */
+/* Sends a modifying request of holdfast-api(7) for which this library has no dedicated function.
+ * `method` is "POST", "PUT" or "DELETE".  If `json.data` is NULL, the request has no body.  The
+ * result's `json` has the body of the response. */
 struct holdfast_result *holdfast_request(struct holdfast *db, const char *method, const char *path,
                                          struct holdfast_bytes json,
                                          const struct holdfast_call *call);
@@ -731,10 +733,10 @@ struct holdfast_lease_options {
      * With less than 100 ms, it does not wait at all. */
     uint64_t wait_ms;
     struct holdfast_bytes value; /* For a lock, the name that other clients see as its holder. */
-    /* Called at most once, on a thread of the library, when the lease is lost.  Renewals end then.
-     * `revoked` is true if the lease has ended or the lock's key is gone.  It is false if renewals
-     * have failed, and at most a quarter of `ttl_ms` is left to stop work.  The callback must not
-     * close the lease.  It may be NULL. */
+    /* Called at most once, on a thread of the library, when the lease is lost.  The library then
+     * stops renewing the lease.  `revoked` is true if the lease has ended or the lock's key is
+     * gone.  It is false if renewals have failed; the application then has at most a quarter of
+     * `ttl_ms` to stop its work.  The callback must not close the lease.  `lost` may be NULL. */
     void (*lost)(void *arg, bool revoked);
     void *arg;
     /* While holdfast_lock waits, it calls this function on the caller's thread, about once a second
@@ -795,19 +797,20 @@ struct holdfast_change {
     /* True if the events are not changes, but keys that existed when the watch began.  Only a watch
      * that sets `initial` gets those. */
     bool initial;
-    /* True if this notification ends the keys that `holdfast_watch.initial` asked for.  Real
-     * changes follow. */
+    /* True if all the existing keys that `holdfast_watch.initial` asked for have now been
+     * delivered.  Later notifications carry real changes. */
     bool synced;
     /* This notification as one line of JSON, in the format of GET /watch. */
     struct holdfast_bytes json;
     /* Identifies the history that `revision` belongs to.  A cluster that is rebuilt empty issues
-     * the same revisions again, but with another timeline.  Keep it to resume the watch later.  It
-     * is 0 while the watch still delivers the keys that existed at its start. */
+     * the same revisions again, but with another `timeline`.  Save this value in order to resume
+     * the watch later.  It is 0 while the watch is still delivering the keys that existed at its
+     * start. */
     uint64_t timeline;
 };
 
-/* The arguments of holdfast_watch.  HOLDFAST_WATCH_INIT with only `changed` set watches all keys
- * from now on. */
+/* The arguments of holdfast_watch.  If you start with HOLDFAST_WATCH_INIT and set only `changed`,
+ * the watch reports all future changes of all keys. */
 struct holdfast_watch {
     size_t size;
     struct holdfast_bytes key; /* To watch one key, set `key`. */
@@ -826,8 +829,8 @@ struct holdfast_watch {
     bool (*changed)(void *arg, const struct holdfast_change *change);
     void *arg;
     /* When you resume a watch with `from_revision`, pass the `timeline` of the last change that you
-     * received.  The node can then detect that the cluster was rebuilt and its revisions mean other
-     * writes.  0 skips that check. */
+     * received.  The node can then detect that the cluster has been rebuilt since, so that the same
+     * revision numbers refer to different writes.  0 skips that check. */
     uint64_t timeline;
     /* If set, only keys that match this pattern are watched.  `*` matches any bytes except `/`, and
      * `**` matches any bytes. */
@@ -839,18 +842,18 @@ struct holdfast_watch {
             false, false, 0, NULL, NULL, 0, { NULL, 0 }                                            \
     }
 
-/* Calls `watch->changed` for each change, and blocks until that callback returns false
- * (HOLDFAST_OK) or no node can continue the watch (an error).  The call's timeout limits each
- * search for a node, not the watch.
+/* Calls `watch->changed` for each change.  Blocks until that callback returns false (the result is
+ * then HOLDFAST_OK), or until no node can continue the watch (an error).  The call's timeout limits
+ * each search for a node, not the whole watch.
  *
  * If a connection breaks, the watch resumes on another node, and no change is lost or repeated.
- * Only the existing keys of `watch->initial` are delivered again, if the connection breaks before
- * they are complete.
+ * There is one exception: if it breaks while the existing keys that `watch->initial` asks for are
+ * being delivered, those keys are delivered again.
  *
- * The result's `revision` is the last revision that was delivered completely.  To resume later,
- * pass that revision plus 1 as `from_revision`, with the `timeline` of the last change.
- * HOLDFAST_COMPACTED means that the changes are no longer kept, or that the cluster was restored or
- * rebuilt.  In that case, start a new watch with `initial`. */
+ * The result's `revision` is the last revision that was delivered completely.  To resume later, set
+ * `from_revision` to that revision plus 1, and `timeline` to the `timeline` of the last change
+ * received.  HOLDFAST_COMPACTED means that the changes are no longer kept, or that the cluster was
+ * restored or rebuilt.  In that case, start a new watch with `initial`. */
 struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfast_watch *watch,
                                        const struct holdfast_call *call);
 
@@ -879,9 +882,11 @@ struct holdfast_sink {
 };
 
 /* Downloads a consistent copy of all data from any node, and passes it to `sink`.  HOLDFAST_OK
- * means that all bytes arrived, but the caller must verify their checksum.  The call's timeout
- * limits the search for a node.  The transfer itself fails only after a minute without data, or
- * after the timeout without data if that is longer. */
+ * means that all bytes arrived, but the caller must verify their checksum.
+ *
+ * The call's timeout limits the search for a node, but not the length of the transfer.  The
+ * transfer times out only if no data arrives for a minute, or for the call's timeout if that is
+ * longer. */
 struct holdfast_result *holdfast_get_snapshot(struct holdfast *db, const struct holdfast_sink *sink,
                                               const struct holdfast_call *call);
 

@@ -9,10 +9,10 @@
 
 uint64_t clock_monotonic_ms(void);
 uint64_t clock_monotonic_us(void);
-/* The boot clock is monotonic too, but it keeps running while the machine is suspended.  Use it for
- * periods that other nodes rely on, such as the leader's lease, because time passes for those nodes
- * during the suspension.  libevent's timers stand still in that time.  On a system without a boot
- * clock, these two functions read the monotonic clock. */
+/* These two functions read the boot clock, a monotonic clock that keeps running while the machine
+ * is suspended.  (libevent's timers stop during a suspension.)  Use it for periods that other nodes
+ * rely on, such as the leader's lease, because time keeps passing for those nodes.  On a system
+ * without a boot clock, both functions read the ordinary monotonic clock. */
 uint64_t clock_boot_ms(void);
 uint64_t clock_boot_us(void);
 uint64_t clock_wall_ms(void); /* Returns the milliseconds since 1970-01-01 UTC. */

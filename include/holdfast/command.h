@@ -1,17 +1,17 @@
-/* command.h - commands: the form that a write has in the Raft log, as the payload of a RAFT_DATA
- * entry.
+/* command.h - defines commands.  A command is an encoded write, and is the payload of a RAFT_DATA
+ * entry in the Raft log.
  *
- * A command is an optional header (command_header.h) and a body, whose first byte is its type.
- * This header has the types, the decoder for all of them, and the encoders of the simple ones.
- * The other encoders are in command_program.h, command_lease.h, command_auth.h and
+ * A command consists of an optional header (command_header.h) and a body, whose first byte is the
+ * command's type.  This file declares the types, the decoder for all types, and the encoders of the
+ * simple types.  The other encoders are in command_program.h, command_lease.h, command_auth.h and
  * command_import.h.  docs/internals/STORAGE_FORMATS.md has the layouts.
  *
- * Most commands are built from client input, so their encoders return NULL for arguments that
- * the decoder would reject.  node_submit refuses a write whose command is NULL.
+ * Most commands are built from client input, so their encoders return NULL for arguments that the
+ * decoder would reject.  node_submit refuses a write whose command is NULL.
  * command_encode_announce and command_encode_jump take no client input, and assert instead.
  *
- * The decoder accepts hostile bytes.  What it returns is within the bounds of limits.h, and its
- * slices point into the input. */
+ * The decoder is safe to use on untrusted bytes.  A decoded command is within the bounds of
+ * limits.h, and its slices point into the input. */
 #ifndef HOLDFAST_COMMAND_H
 #define HOLDFAST_COMMAND_H
 
@@ -26,7 +26,8 @@
 
 enum command_type {
     COMMAND_PROGRAM = 1, /* Runs a list of operations on keys as one atomic transaction. */
-    /* Publishes a member's name and addresses.  This command never has a header. */
+    /* Publishes a member's name and addresses.  This command is never preceded by the optional
+     * header (command_header.h). */
     COMMAND_ANNOUNCE = 2,
     COMMAND_SET_ROLE = 3,
     COMMAND_DELETE_ROLE = 4,
@@ -43,9 +44,10 @@ enum command_type {
      * cannot have an idempotency key. */
     COMMAND_KEEP_LEASE = 12,
     COMMAND_EDIT_AUTH = 13, /* Makes one change to users or roles (struct auth_edit). */
-    /* Records that a lease gets keepalives in this term.  The leader logs this before it answers
-       the first keepalive, so that a later leader does not shorten the lease by the time of this
-       term. */
+    /* Records that a lease is being renewed in this term.  Keepalives are not logged, so a later
+     * leader would assume that the lease had none in this term, and would end it too early.  The
+     * leader therefore logs this command before it answers the lease's first keepalive of the
+     * term. */
     COMMAND_RENEW_LEASE = 14,
     COMMAND_UNUSED = 15,          /* No command has this number. */
     COMMAND_BACKUP_VERIFIED = 16, /* Records the time at which a client has verified a backup. */
@@ -53,22 +55,22 @@ enum command_type {
      * cluster can have seen. */
     COMMAND_JUMP = 17,
     COMMAND_IMPORT = 18, /* Applies one step of an import from etcd (struct import_step). */
-    /* Sets the two limits on space: the quota, and the charge limit, which says how far writes may
-     * grow the members' files. */
+    /* Sets the two limits on space: the quota and the charge limit.  Each write is charged for the
+     * disk space that it may need, and the charge limit caps the running total of those charges. */
     COMMAND_LIMITS = 19,
-    /* Advances the lease clock: the total time for which leaders have led.  A new leader uses that
-     * clock to continue the leases' countdowns. */
+    /* Advances the lease clock, which counts the total time during which the cluster has had a
+     * leader.  A new leader uses that clock to continue the leases' countdowns. */
     COMMAND_LEASE_TIME = 20,
     COMMAND_TYPES,
-    /* Stands in for a command of the next release in the tests of upgrades.  Only the test builds
-     * support this type, which they treat like COMMAND_PROGRAM. */
+    /* Upgrade tests use this type to simulate a command from a future release.  Only test builds
+     * support it, and they treat it like COMMAND_PROGRAM. */
     COMMAND_NEXT = 63,
 };
 
 struct member_info {
     raft_id id;
     struct slice name;      /* The name must pass node_name_valid. */
-    struct slice raft_addr; /* Both addresses must pass address_valid. */
+    struct slice raft_addr; /* `raft_addr` and `http_addr` must pass address_valid. */
     struct slice http_addr;
 };
 
@@ -77,7 +79,8 @@ struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_backup_verified(void);
 struct blob *command_encode_announce(const struct member_info *member);
 struct blob *command_encode_time(void);
-/* `min_revision` is a lower bound for the new revision, from 0 to JUMP_REVISION_MAX. */
+/* Encodes a COMMAND_JUMP, which raises the store's revision to at least `min_revision`.
+ * `min_revision` must be from 0 to JUMP_REVISION_MAX. */
 struct blob *command_encode_jump(uint64_t min_revision);
 
 /* A decoded command.  Fields that its type does not use are zero. */
@@ -86,8 +89,9 @@ struct command {
     uint16_t version; /* The lowest cluster version under which this command may be logged. */
     /* The id of the token whose permissions the command is checked against, or 0 for none. */
     uint64_t as;
-    /* How many passwords that token's user had had when a node accepted the command.  If the
-     * password has changed again by the time the entry is applied, the command is refused. */
+    /* The password generation (the number of passwords so far) of the user `as`, when a node
+     * accepted the command.  If the password changes before the entry is applied, the command is
+     * refused. */
     uint32_t generation;
     /* True if a node itself, or the holder of its root token, issued the command.  Such a command
      * needs no permission. */
@@ -99,11 +103,13 @@ struct command {
     struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
     uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
     uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */
-    /* A COMMAND_LEASE_TIME advances the lease clock by `elapsed_ms`, and starts the countdown of
-     * the new leases that were granted up to the log index `granted_up_to`. */
+    /* A COMMAND_LEASE_TIME advances the lease clock (see that command) by `elapsed_ms`.  It also
+     * starts the countdown of the new leases that were granted up to the log index
+     * `granted_up_to`. */
     raft_index granted_up_to;
     uint64_t elapsed_ms;
-    /* The two limits on space that a COMMAND_LIMITS sets, in bytes. */
+    /* The two limits that a COMMAND_LIMITS sets, in bytes.  `charge_limit` says how far writes may
+     * grow the members' files. */
     uint64_t charge_limit, quota;
     struct import_step import;
     /* A COMMAND_SET_LEASE fills all of `lease`, a COMMAND_END_LEASE fills `id` and `granted`, and
@@ -111,26 +117,26 @@ struct command {
     struct lease_info lease;
     bool readonly;  /* If set, a COMMAND_KEEP_LEASE only asks for the remaining time. */
     bool if_unused; /* If set, a COMMAND_END_LEASE fails while the lease has keys. */
-    struct idempotency idempotency; /* All zero if the command's header has no idempotency key. */
-    /* The role or token that the command is about.  For a delete, `subject` is its name or id.  For
-     * a set or an edit, `subject` is the command's whole body, which role_decode, token_decode or
-     * edit_decode is sure to accept. */
+    struct idempotency idempotency; /* All zero if the command's header has no idempotency data. */
+    /* The role or token that the command affects.  In a delete command, `subject` is the role's
+     * name or the token's id.  In a set or edit command, `subject` is the whole body, already
+     * validated, so role_decode, token_decode or edit_decode cannot fail on it. */
     struct slice subject;
 };
 
-/* Decodes a command.  The operations of a COMMAND_PROGRAM go into `ops`, an array of
- * PROGRAM_OPS_MAX elements.  A caller that expects other types may pass NULL, which makes that type
+/* Decodes a command.  The operations of a COMMAND_PROGRAM (a batch or transaction) go into `ops`,
+ * an array of PROGRAM_OPS_MAX elements.  `ops` may be NULL, and a COMMAND_PROGRAM then counts as
  * invalid.
  *
- * Returns ERR_CORRUPT if the command is invalid, or needs a cluster version that this program does
+ * Returns ERR_CORRUPT if the command is invalid, or needs a cluster version that this build does
  * not support. */
 MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *out);
 /* Like command_decode, for the payload of a log entry.  Returns false if the command is invalid, or
  * is a keepalive, which never belongs in the log. */
 bool command_decode_entry(struct slice bytes, struct kv_op *ops, struct command *out);
-/* Returns true if the command can be served as a read, without the log.  That requires a
- * COMMAND_PROGRAM that writes in none of its branches, and has no idempotency data in its header.
- * Only the first bytes are examined, so the command may still be invalid. */
+/* Returns true if the command can be served as a read, without the log.  It must be a transaction
+ * (COMMAND_PROGRAM) with no write in any branch, and with no idempotency data in its header.  Only
+ * the first bytes are examined, so the command may still be invalid. */
 bool command_is_readonly(struct slice command);
 
 #endif

@@ -1,5 +1,6 @@
 /* command_auth.h - the commands that change roles, tokens and users.  The state stores each role
- * and token as the command that set it, so the decoders also read those rows.
+ * and token in the encoding of the command that set it.  So the decoders here work for those stored
+ * rows as well as for commands.
  *
  * Each encoder returns a new blob, which the caller owns, or NULL if its arguments would make an
  * invalid command. */

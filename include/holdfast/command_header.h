@@ -10,17 +10,19 @@
 #include <holdfast/slice.h>
 
 /* Returns a copy of the command with the requester's token id in its header.  When the entry is
- * applied, each node checks the command against that token's permissions.  `generation` counts the
- * changes of the user's password: the command is refused if the password has changed since.
+ * applied, each node checks the command against that token's permissions.  `generation` is the
+ * version number of the user's password.  The command is refused if the password has changed by the
+ * time it is applied.
  *
  * Token 0 means that a node itself vouches for the command, so it is applied without a check of
  * permissions.  The copy may be larger than COMMAND_SIZE_MAX. */
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
 /* Returns the command without its header.  If it has no valid header, returns the whole command. */
 struct slice command_body(struct slice command);
-/* Looks only at the first byte of the body, so the command may still be invalid. */
+/* Returns true if the command has this type.  Checks only the first byte of the command's body, so
+ * the command may still be invalid. */
 bool command_has_type(struct slice command, enum command_type type);
-/* Returns true for a transaction on keys, and for the grant, end or keepalive of a lease. */
+/* Returns true if the command is a transaction on keys, or if it grants, ends or renews a lease. */
 bool command_uses_keys(struct slice command);
 /* Returns a copy of the command with `idempotency` in its header, or NULL if `idempotency` is
  * invalid.  The copy may be larger than COMMAND_SIZE_MAX. */

@@ -12,7 +12,8 @@
 #include <holdfast/slice.h>
 
 struct idempotency {
-    /* The client's idempotency key for this write.  It may be empty if `done` is not. */
+    /* The client's idempotency key for this write.  It may be empty if the client only sends the
+     * list `done`. */
     struct slice key;
     /* Idempotency keys of earlier writes, separated by spaces.  The client has received their
      * results, so the cluster may drop them. */
@@ -33,8 +34,9 @@ bool idempotency_done_valid(struct slice done);
  * empty. */
 bool idempotency_next_done(struct slice *done, struct slice *key);
 
-/* The state stores each result in a row whose key is the byte IDEMPOTENCY_ROW, the owner's token id
- * (8 bytes) and the idempotency key.  The row whose key is only that first byte holds struct
+/* The state stores the result of each write that has an idempotency key in one row.  The row's key
+ * consists of the byte IDEMPOTENCY_ROW, the id of the token that sent the write (8 bytes), and the
+ * idempotency key.  One more row, whose key is just the byte IDEMPOTENCY_ROW, holds struct
  * idempotency_clock. */
 enum {
     IDEMPOTENCY_ROW = 'i',
@@ -42,10 +44,12 @@ enum {
     IDEMPOTENCY_CLOCK_SIZE = 24
 };
 struct idempotency_row {
-    uint64_t owner; /* The id of the token that sent the write, or 0 if there was none. */
+    /* The id of the access token with which the client sent the write, or 0 if it used none. */
+    uint64_t owner;
     struct slice key;
     uint64_t fingerprint;
-    uint64_t since_ms; /* When the result was stored, as a reading of struct idempotency_clock. */
+    /* When the result was stored, by the clock in struct idempotency_clock below. */
+    uint64_t since_ms;
     uint32_t window_ms;
     struct slice result; /* The encoded result of the write, for result_decode. */
 };
@@ -53,8 +57,8 @@ struct idempotency_row {
 /* The clock by which stored results expire.  It adds up the time between log entries of the same
  * term, so that a new leader with a different wall clock cannot expire results early. */
 struct idempotency_clock {
-    /* `elapsed_ms` was the reading of this clock at the log entry with the term `term` and the
-     * wall-clock time `stamp_ms`. */
+    /* The clock's reading, `elapsed_ms`, as of one log entry.  `term` and `stamp_ms` are the term
+     * and the wall-clock time of that entry. */
     uint64_t elapsed_ms;
     raft_term term;
     uint64_t stamp_ms;

@@ -12,23 +12,25 @@
 #include <holdfast/slice.h>
 
 enum import_action {
-    /* Starts a session, and blocks the clients' access to keys and any earlier session.  `revision`
-     * is etcd's current revision, or 0 to only take over an import that is already under way. */
+    /* Starts an import session.  From then on, clients cannot access keys, and steps of earlier
+     * sessions are refused.  `revision` is etcd's current revision.  If it is 0, the step only
+     * takes over an import that is already under way. */
     IMPORT_BEGIN = 1,
     /* Deletes up to IMPORT_ITEMS_MAX keys.  The importer repeats this step to empty the store. */
     IMPORT_CLEAR,
-    /* Stores changes in any order, each with its own revision up to `revision`.  Revisions before
-     * `revision` cannot be read afterwards. */
+    /* Stores the step's changes, which may come in any order.  Each change keeps its own revision
+     * from etcd, which must not exceed the step's `revision`.  Afterwards, revisions before
+     * `revision` cannot be read. */
     IMPORT_LOAD,
-    /* Declares that the keys equal etcd's at `revision`, and applies the changes of the revisions
-     * that follow, in order. */
+    /* Declares that the store's keys now match etcd's keys at `revision`.  Then applies the step's
+     * changes, which belong to the following revisions, in order. */
     IMPORT_APPEND,
-    /* Marks all leases to end with their last key.  IMPORT_SET_LEASES then restores the leases that
-     * still exist in etcd. */
+    /* Marks every lease so that it ends when its last key is gone.  IMPORT_SET_LEASES then restores
+     * the leases that still exist in etcd. */
     IMPORT_RESET_LEASES,
     IMPORT_SET_LEASES,
-    /* Ends the session and admits clients again.  Fails unless the keys equal etcd's at `revision`,
-     * or the store is empty. */
+    /* Ends the import session and admits clients again.  Fails unless the store is empty or its
+     * keys match etcd's keys at `revision`. */
     IMPORT_FINISH,
 };
 
@@ -37,8 +39,9 @@ struct import_step {
     uint64_t session; /* A random nonzero number that identifies one run of the importer. */
     uint64_t source;  /* The id of the etcd cluster.  Only IMPORT_BEGIN uses it. */
     uint64_t revision;
-    /* At most IMPORT_ITEMS_MAX elements: changes from kv_page_add_change, which carry etcd's
-     * revisions and versions, or leases from import_add_lease. */
+    /* The encoded items of this step, at most IMPORT_ITEMS_MAX.  They are either changes
+     * (kv_page_add_change), which carry etcd's revisions and versions, or leases
+     * (import_add_lease). */
     struct slice items;
 };
 
@@ -48,9 +51,10 @@ bool import_step_decode(struct slice bytes, struct import_step *out);
 void import_add_lease(struct kv_page *leases, const struct lease_info *lease);
 /* Removes the first lease from `leases`.  Returns false if no valid lease is left. */
 bool import_next_lease(struct slice *leases, struct lease_info *out);
-/* Returns a hash of one key with its metadata and its value.  The importer compares the sum of
- * these hashes (modulo 2^64) over etcd's keys with the sum over the imported keys.
- * `value_checksum` stands for the value, so item->value is ignored. */
+/* Returns a hash of one key with its metadata and its value.  The value is represented by
+ * `value_checksum`, and `item->value` is ignored.  To verify an import, the importer sums these
+ * hashes (modulo 2^64) once over etcd's keys and once over the imported keys, and compares the
+ * sums. */
 uint64_t import_digest(const struct kv_item *item, uint64_t value_checksum);
 
 #endif

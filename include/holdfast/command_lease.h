@@ -27,9 +27,9 @@ struct lease_info {
 struct blob *command_encode_lease(const struct lease_info *lease);
 /* Encodes a command that ends the lease and deletes its keys. */
 struct blob *command_encode_end_lease(uint64_t id);
-/* Encodes a command that ends the lease only if the stored lease still has the same `granted` index
- * as `lease`.  So a late expiry cannot end a lease that was granted again or restarted in the
- * meantime. */
+/* Encodes a command that ends the lease, but only if the stored lease's `granted` index still
+ * equals lease->granted.  This keeps a late expiry from ending a lease that was granted again or
+ * restarted in the meantime. */
 struct blob *command_encode_expiry(const struct lease_info *lease);
 /* Encodes a command that ends the lease, but fails with ERR_CONDITION_FAILED if a key is attached
  * to it. */
@@ -38,10 +38,10 @@ struct blob *command_encode_end_unused_lease(uint64_t id);
  * the lease. */
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 struct blob *command_encode_renew_lease(uint64_t id);
-/* Encodes a command that advances the lease clock (the total time for which leaders have led) by
- * `elapsed_ms`, from 1 to LEASE_TTL_MAX_MS.  New leases that were granted up to the log index
- * `granted_up_to` begin their countdown on that clock with this command.  The index must not be
- * 0. */
+/* Encodes a command that advances the lease clock by `elapsed_ms`, from 1 to LEASE_TTL_MAX_MS.  The
+ * lease clock is the total time for which the cluster has had a leader.  The command also starts
+ * the countdown of the new leases that were granted up to the log index `granted_up_to`, which must
+ * not be 0. */
 struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted_up_to);
 
 #endif

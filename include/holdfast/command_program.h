@@ -16,12 +16,12 @@
 #include <holdfast/slice.h>
 
 enum kv_op_type {
-    KV_SET = 1, /* Sets the value of one key. */
+    KV_SET = 1,
     KV_ADD = 2, /* Adds to a key's value, a decimal 64-bit integer.  An absent key counts as 0. */
     KV_DELETE = 3,
     KV_GET = 4,
-    /* Compares each key in its scope.  If a comparison fails, the next `skip` operations are
-     * skipped. */
+    /* Tests a condition on each key that the operation covers.  If the test fails for any key, the
+     * next `skip` operations are skipped. */
     KV_GUARD = 5,
     /* Always skips the next `skip` operations.  The result of any skipped operation also has this
      * type. */
@@ -34,12 +34,14 @@ enum kv_op_type {
      * and the index of this operation. */
     KV_APPEND = 9,
     /* Takes an item from a queue: deletes and returns the first key with the prefix in `key`.  If
-     * `to` is set, the pop claims the item instead of deleting it. */
+     * `to` is set, the item is not deleted, but marked as taken by a leased key under the prefix
+     * `to`. */
     KV_POP = 10,
     /* Restarts the time to live of a key, with `ttl_ms`.  Creates no new revision. */
     KV_TOUCH = 11,
 };
-/* The size of what KV_APPEND adds to the prefix, such as "00000000000000000064-00002". */
+/* KV_APPEND builds a new key by adding a suffix such as "00000000000000000064-00002" to a prefix.
+ * This is the length of the suffix. */
 enum { APPEND_SUFFIX_SIZE = 26 };
 
 /* What a revert does with a key that has changed since the target revision.  A key is skipped if it
@@ -64,7 +66,8 @@ enum kv_condition {
 /* The property of a key that a KV_GUARD compares.  Numbers are compared as int64_t.  For an absent
  * key, the revisions, the version and the lease are 0, and every comparison of the value fails. */
 enum kv_aspect {
-    /* The operand `number` must be 0 or 1, and the relation must be RELATION_EQ. */
+    /* Whether the key exists.  The operand `number` must be 0 or 1, and the relation must be
+     * RELATION_EQ. */
     ASPECT_EXISTS = 1,
     ASPECT_VALUE, /* The value is compared bytewise with the operand `value`. */
     ASPECT_REVISION,
@@ -95,9 +98,9 @@ struct kv_op {
     union {
         /* With SCOPE_RANGE, the first key after the range.  Empty means no upper bound. */
         struct slice end;
-        /* If this prefix is not empty, a KV_POP leaves the item in the queue and claims it.  The
-         * pop takes the first item that has no claim, and creates a key under this prefix as its
-         * claim. */
+        /* If this prefix is not empty, a KV_POP claims an item instead of removing it from the
+         * queue.  The pop picks the first unclaimed item, and records the claim by creating a key
+         * under this prefix. */
         struct slice to;
     };
     /* The value to store, or the operand of a guard with ASPECT_VALUE.  At most VALUE_SIZE_MAX
@@ -111,16 +114,19 @@ struct kv_op {
      *               unused if `deferrable` is set */
     uint64_t number;
     enum kv_condition condition;
-    /* The revision that CONDITION_REVISION expects.  A KV_REVERT with a nonzero revision fails with
-     * ERR_CONDITION_FAILED if a key that it affects has changed since that revision, such as after
-     * a preview. */
+    /* The revision that CONDITION_REVISION expects.
+     *
+     * For a KV_REVERT, this is 0 or a revision such as that of an earlier dry run.  If it is not 0
+     * and an affected key has changed since then, the revert fails with ERR_CONDITION_FAILED. */
     uint64_t revision;
 
     /* The id of the lease to attach the key to, or 0 for none.  KV_ADD uses the lease only if it
-     * creates the key.  A KV_POP that claims an item must have a lease, for the claim. */
+     * creates the key.  A KV_POP that claims an item instead of deleting it requires a lease, and
+     * attaches the claim to it. */
     uint64_t lease;
-    /* If `ttl_ms` is not 0, the operation creates a lease with the id `lease`, for this key alone.
-     * Otherwise that lease must already exist.  KV_TOUCH uses `ttl_ms` without `lease`. */
+    /* If `ttl_ms` is not 0, the operation creates a lease for this key alone, with the id `lease`
+     * and this time to live.  If it is 0, a lease that `lease` names must already exist.  KV_TOUCH
+     * uses `ttl_ms` without `lease`. */
     uint64_t ttl_ms;
     /* If set, the key keeps its current value or its current lease.  `keep_value` requires
      * CONDITION_EXISTS. */
@@ -131,22 +137,22 @@ struct kv_op {
     bool has_min, has_max;
     int64_t min, max;
 
-    /* If set, a KV_GET may return a position in the history instead of the items, and the requester
-     * then reads the items at that position.  For a prefix or range, such a get always returns a
-     * position.  It has no size limit, and cannot have a condition. */
+    /* If set, a KV_GET may return a position in the history instead of the items.  The requester
+     * then reads the items itself, at that position.  A deferrable get of a prefix or range always
+     * returns a position.  A deferrable get has no size limit, and cannot have a condition. */
     bool deferrable;
-    /* A KV_REVERT restores this revision, which must not be 0.  A `deferrable` KV_GET reads at this
-     * earlier revision, or reads the current state if it is 0. */
+    /* For a KV_REVERT, the revision to restore, which must not be 0.  For a `deferrable` KV_GET,
+     * the past revision to read at, or 0 to read the current state. */
     uint64_t as_of;
 
     bool dry_run; /* If set, a KV_REVERT only reports what it would change. */
 
-    /* A KV_GUARD compares the `aspect` of a key with an operand by `relation`, as in "version < 3".
-     * The operand is `number` or `value`. */
+    /* A KV_GUARD compares one property of a key (`aspect`) with an operand, as in "version < 3".
+     * `relation` is the operator, and the operand is the field `number` or `value`. */
     enum kv_aspect aspect;
     enum kv_relation relation;
-    /* If set, a guard on a prefix or range without keys holds.  Otherwise the guard is evaluated as
-     * for one absent key. */
+    /* Decides the result of a guard whose prefix or range contains no keys.  If true, the guard
+     * holds.  If false, the guard is evaluated as if for a single key that does not exist. */
     bool holds_if_empty;
     uint16_t skip; /* How many of the following operations a failed KV_GUARD or a KV_SKIP skips. */
 };
@@ -158,9 +164,9 @@ static inline bool kv_op_writes(const struct kv_op *op)
            (op->type == KV_REVERT && !op->dry_run);
 }
 
-/* Returns true if one of the two prefixes of a KV_POP, `key` for the queue and `to` for the claims,
- * begins with the other.  Such a pop is invalid, because claims could be mistaken for items of the
- * queue. */
+/* A KV_POP has two prefixes: `key` for the items of its queue, and `to` for the keys that mark
+ * items as claimed.  Returns true if one prefix begins with the other.  Such a pop is invalid,
+ * because claims could be mistaken for items of the queue. */
 static inline bool kv_op_overlaps_claims(const struct kv_op *op)
 {
     return slice_has_prefix(op->key, op->to) || slice_has_prefix(op->to, op->key);

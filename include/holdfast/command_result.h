@@ -1,8 +1,9 @@
-/* command_result.h - the result of applying a command.  Results are encoded for the follower
- * that forwarded the command, and to be stored for retries with an idempotency key.
+/* command_result.h - the result of applying a command.  A result is encoded for two purposes: to
+ * send it to the follower that forwarded the command, and to store it for retries that have an
+ * idempotency key.
  *
- * Decoders accept hostile bytes and never read past the end.  The slices that they return point
- * into their input. */
+ * Decoders are safe on hostile input, and never read past its end.  The slices that they return
+ * point into the input. */
 #ifndef HOLDFAST_COMMAND_RESULT_H
 #define HOLDFAST_COMMAND_RESULT_H
 
@@ -14,19 +15,21 @@
 #include <holdfast/raft.h>
 #include <holdfast/slice.h>
 
-/* The result of one operation.  Fields that the type does not use are zero.
+/* The result of one operation.  Fields that its `type` does not use are zero.
  *
- * The results of a lease grant and of a keepalive have the type KV_SET, and are encoded like the
- * result of a set.  Their numbers therefore share the storage of a set's numbers. */
+ * A lease grant and a keepalive both return a result with the type KV_SET, which is encoded like
+ * any other KV_SET result.  Their fields therefore share unions with the fields of a KV_SET. */
 struct kv_result {
     enum kv_op_type type;
-    bool holds;   /* True if the comparison of a KV_GUARD held. */
-    bool created; /* True if a KV_SET or KV_ADD created its key, lease, role or token. */
-    bool more;    /* True if a KV_GET reached its limit, and the range has further keys. */
-    /* True if a KV_GET returns no items, and the requester must read them at the position
-     * `view`. */
+    bool holds; /* True if the comparison of a KV_GUARD held. */
+    /* True if the key (or the lease, role or token) did not exist before this KV_SET or KV_ADD. */
+    bool created;
+    bool more; /* True if a KV_GET reached its limit, and the range has further keys. */
+    /* True if a KV_GET has put off its read.  It then returns no items, and the requester must read
+     * them itself at `view`, a position in the history. */
     bool deferred;
-    /* True if a step of an import has left the keys equal to those of the etcd cluster. */
+    /* Set by a step of an import from etcd.  True if the keys are now an exact copy of those in the
+     * etcd cluster. */
     bool exact;
 
     /* After a KV_SET, KV_ADD or KV_TOUCH, `revision`, `create_revision` and `version` are those of
@@ -48,51 +51,58 @@ struct kv_result {
     /* A KV_REVERT counts the keys that it has put, deleted and skipped.  A KV_DELETE uses only
      * `deleted`. */
     uint64_t put, deleted, skipped;
-    /* How many bytes the operation has copied from stored data, which the size of the request does
-     * not show.  For a KV_REVERT, these are the keys and values that it has put, plus KEY_OVERHEAD
-     * for each key.  For a KV_SET with `keep_value`, this is the size of the value. */
+    /* The number of bytes that the operation has copied from stored data, as opposed to bytes that
+     * came with the request.  For a KV_REVERT, this is the size of the keys and values that it has
+     * put, plus KEY_OVERHEAD for each key.  For a KV_SET with `keep_value`, it is the size of the
+     * value. */
     uint64_t copied_bytes;
 
-    /* A step of an import returns the sum of import_digest over all keys that the cluster now has,
-     * and the number of its keys and leases together. */
+    /* After a step of an import from etcd, `digest` is the sum of import_digest over all keys in
+     * the cluster, and `n_keys_and_leases` is the number of keys plus the number of leases. */
     uint64_t digest, n_keys_and_leases;
-    /* A KV_TOUCH notes here which lease the state machine must restart.  This is not encoded. */
+    /* For a KV_TOUCH, the id of the key's lease, whose time to live the state machine must restart.
+     * This field is left out when the result is encoded. */
     uint64_t touched_lease;
-    /* If `deferred` is set, this position in the history of changes fixes the state that the
-     * requester must read. */
+    /* If `deferred` is set, the requester must read the keys itself, as of this position in the
+     * history of changes. */
     struct kv_position view;
-    /* The bytes that the operation returns, at most BATCH_RESULT_MAX in all results together:
+    /* The bytes that the operation returns.  All results of a command together have at most
+     * BATCH_RESULT_MAX bytes.
      *
-     *     KV_ADD     the sum, as decimal text
-     *     KV_GET     the items that were found, for kv_items_next
-     *     KV_APPEND  one item, with the new key but without its value
-     *     KV_POP     the new claim key without its value, if there is one; then the item taken
-     *     KV_REVERT  the first keys of each enum revert_action, for revert_next_key */
+     *   KV_ADD     the sum, as decimal text
+     *   KV_GET     the items that were found; read them with kv_items_next
+     *   KV_APPEND  one item, with the new key but without its value
+     *   KV_POP     if the pop created a key to claim the item, that key without its value;
+     *              then the item that was taken
+     *   KV_REVERT  the first few affected keys for each enum revert_action; read them with
+     *              revert_next_key */
     struct slice value;
 };
 
 /* Adds a key, and what the revert does with it, to the list that a KV_REVERT returns. */
 void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action action);
-/* Removes the first key from such a list.  Returns false if the list is empty. */
+/* Removes the first key and its action from `keys`, a list that revert_add_key has built.  Returns
+ * false if the list is empty. */
 bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *action);
 
 struct command_result {
     /* OK, or the reason why the command changed nothing.  result_err_valid in command_result.c
-     * lists the errors that can be encoded.  Two of them concern space: ERR_NO_SPACE means that the
-     * data does not fit, and ERR_KEYS_FULL that the result cannot be stored for its idempotency
-     * key. */
+     * lists the errors that can be encoded.  ERR_NO_SPACE means that the command's data does not
+     * fit.  ERR_KEYS_FULL means that there is no room to store the result under the command's
+     * idempotency key. */
     enum err err;
     /* If the write did not fit into the disk space that the members have allocated, this is the
-     * least that it needs.  The leader can then ask for more space and retry.  This field is not
-     * encoded. */
+     * minimum number of bytes that the write needs.  The leader can then ask for more space and
+     * retry.  This field is not part of the encoded result. */
     uint64_t needed_bytes;
-    /* With ERR_OVERLOADED, the write was more expensive than its log entry allowed, and the leader
-     * must propose it again with this cost.  This field is not encoded. */
+    /* If `err` is ERR_OVERLOADED, the write needed more than the cost class in its log entry
+     * allows.  The leader must then propose the write again with this class.  This field is not
+     * encoded. */
     enum write_cost cost;
     uint64_t revision; /* The revision of the store after the command. */
     raft_index index;  /* The index and the term of the command's log entry. */
     raft_term term;
-    /* True if a guard did not hold, so that the transaction took its `else` branch. */
+    /* True if one of the transaction's comparisons (guards) was false, so the `else` branch ran. */
     bool otherwise;
     /* True if the write was a retry: this whole result was stored by an earlier log entry with the
      * same idempotency key. */
@@ -101,10 +111,10 @@ struct command_result {
     /* With ERR_CONDITION_FAILED, the current revision of the key whose condition failed, or 0 if
      * the key is absent. */
     uint64_t failed_revision;
-    /* The number of `results`.  A transaction that succeeds has one result for each operation, also
-     * for skipped ones.  Setting a role, a token or a lease returns one KV_SET, and so does a
-     * keepalive.  Deleting a role, a token or a lease returns one KV_DELETE.  A step of an import
-     * returns one KV_IMPORT. */
+    /* The number of `results`.  A successful transaction has one result for each operation,
+     * including skipped ones.  Other commands have a single result: KV_SET for a keepalive or for
+     * setting a role, token or lease; KV_DELETE for deleting a role, token or lease; and KV_IMPORT
+     * for a step of an import. */
     uint32_t n;
     struct kv_result *results;
 };

@@ -36,25 +36,25 @@ enum startup_check {
     CHECK_ROUTINE,
     CHECK_REQUESTED, /* Verify the state and the whole log, including every entry's checksum. */
 };
-/* Returns the check that this start should make on the data directory `path`. */
+/* Returns how thoroughly the data directory `path` should be checked for damage at this startup. */
 enum startup_check data_directory_check_due(const char *path);
 /* Makes each later start verify the whole directory, until one finds it undamaged.  Returns false
  * if the request could not be stored.  This function may be called in a signal handler. */
 bool data_directory_request_check(const char *path);
 /* Opens and locks the data directory `path`, and creates it if necessary.  `identity` describes
- * this node, and receives the directory's incarnation.
+ * this node.  The function stores the directory's unique id (its incarnation) in `identity`.
  *
  * Fails with ERR_LOCKED, ERR_FOREIGN, ERR_IO, ERR_NO_SPACE or ERR_CORRUPT, and `message` then says
- * what to do.  A damaged log is ERR_CORRUPT.  A damaged state is not an error, because peers can
- * replace it: the result's `damage` reports it. */
+ * what to do.  A damaged log gives ERR_CORRUPT.  A damaged state is not an error, because the node
+ * can fetch a new one from its peers.  It is reported in the field `damage` of *out. */
 MUST_CHECK enum err data_directory_open(const char *path, struct identity *identity,
                                         enum startup_check check, struct data_directory **out,
                                         char *message);
 /* Unlocks the directory and frees `dir`, which may be NULL. */
 void data_directory_close(struct data_directory *dir);
-/* If this process runs as root, makes it access files with the rights of the directory's owner, so
- * that it creates no files that belong to root.  For a new directory, the parent's owner counts.
- * Call this before using the directory or starting a thread. */
+/* If this process runs as root, makes it access files with the rights of the data directory's
+ * owner, so that it creates no files that belong to root.  If the directory does not exist yet, the
+ * owner of its parent is used.  Call this before using the directory or starting a thread. */
 MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message);
 /* Prepares for a start on a full disk, where even opening the existing files may need new blocks.
  * Call this before reading the directory. */
@@ -90,12 +90,12 @@ struct adoption {
 /* Records what data_directory_announce_restore has created, so that it can be removed again. */
 struct restore_announcement {
     bool has_made_marker;
-    /* How many directories at the end of the path did not exist before. */
+    /* How many of the path's last components had to be created as directories. */
     unsigned directories_made;
 };
-/* Creates the directory `path` with the marker RESTORING_FILE in it.  Call this before verifying a
- * backup, which can take long.  It also calls data_directory_act_as_owner.  Returns ERR_FOREIGN if
- * `path` already holds a node. */
+/* Calls data_directory_act_as_owner, and creates the directory `path` with the marker file
+ * RESTORING_FILE in it.  Call this before verifying the backup, because verifying can take long.
+ * Returns ERR_FOREIGN if `path` already holds a node's data. */
 MUST_CHECK enum err
 data_directory_announce_restore(const char *path, struct restore_announcement *out, char *message);
 /* Removes what data_directory_announce_restore has created, for a backup that turned out to be
@@ -103,12 +103,12 @@ data_directory_announce_restore(const char *path, struct restore_announcement *o
 void data_directory_withdraw_restore(const char *path, const struct restore_announcement *made);
 
 /* Atomically creates the data directory `path` from the backup `file`.  The new log is empty, and
- * begins after the backup's index and term.  `identity` describes the new node, and receives a new
- * incarnation.  The state drops the backup's list of members, and from now on belongs to the
- * cluster in `identity`.
+ * begins after the backup's index and term.  `identity` describes the new node, and the function
+ * stores a new incarnation (the directory's random id) in it.  The backup's list of members is
+ * dropped, and the restored state belongs to the cluster named in `identity`.
  *
  * Returns ERR_FOREIGN if `path` already holds a node.  After any other failure, and after a crash,
- * the marker RESTORING_FILE remains in the directory. */
+ * the marker file RESTORING_FILE remains in the directory. */
 MUST_CHECK enum err data_directory_restore(const char *path, struct identity *identity,
                                            const struct snapshot_file *file,
                                            const struct adoption *adopt, char *message);

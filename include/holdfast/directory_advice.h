@@ -35,11 +35,12 @@ void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 /* Returns a shell command that moves the data in `path` to an unused name such as PATH.old, so that
  * a new node can start in `path`.  The caller frees the command. */
 char *server_aside_command(const char *path);
-/* Returns a shell command that moves the data directory `path` aside on another machine, where we
- * cannot check which names are unused.  The caller frees the command. */
+/* Returns a shell command that renames the data directory `path`, so that a new node can start
+ * there.  The command is meant for another machine, where this process cannot check which names are
+ * unused.  The caller frees the command. */
 char *server_remote_aside_command(const char *path);
-/* A node refuses to create an empty cluster if it finds what may be its former data nearby.  It
- * ignores directories whose names end in this suffix. */
+/* A node refuses to create an empty cluster if it finds another directory nearby that may hold its
+ * former data.  That check ignores directories whose names end in this suffix. */
 #define RETIRED_SUFFIX ".retired"
 /* Returns a shell command that moves the data in `path` to a name that ends in RETIRED_SUFFIX.
  * Afterwards a node may create an empty cluster in `path`.  The caller frees the command. */

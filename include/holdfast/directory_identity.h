@@ -16,8 +16,8 @@ struct identity {
     /* A random id for this data directory, generated at its creation.  It lets other nodes notice
      * that a member's directory was wiped. */
     unsigned char incarnation[INCARNATION_SIZE];
-    /* True if a joining node has generated `incarnation` before creating the directory.  This flag
-     * is not stored. */
+    /* True if `incarnation` was generated before the directory was created, as a joining node does.
+     * This flag is not stored on disk. */
     bool incarnation_chosen;
     bool witness; /* True for a member that votes but stores no data.  This never changes. */
     char name[NODE_NAME_MAX + 1];
@@ -35,8 +35,8 @@ struct identity {
     struct lineage lineage;
 };
 
-/* Returns the identity's `lineage`, but with the cluster's own id as the origin if the cluster was
- * never restored or recovered. */
+/* Returns the identity's `lineage`, which says where the cluster came from.  For a cluster that was
+ * never restored or recovered, the `origin` in the result is the cluster's own id. */
 static inline struct lineage identity_lineage(const struct identity *identity)
 {
     return identity->lineage.founded_ms != 0 ? identity->lineage

@@ -22,7 +22,8 @@ struct recovery {
     /* The index of the last log entry that the recovery keeps.  It is at least `applied`. */
     raft_index last;
     raft_term last_term;
-    /* How many entries after `last` a damaged log loses.  It is 0 if the number is unknown. */
+    /* The number of entries after `last` that are lost because the log is damaged, or 0 if the
+     * number is unknown. */
     uint64_t lost;
     /* The wall-clock time of the newest data that is kept, or 0 if it is unknown. */
     uint64_t last_ms;
@@ -31,11 +32,13 @@ struct recovery {
     char log_fault[STORAGE_MESSAGE_MAX], state_fault[STORAGE_MESSAGE_MAX];
     /* True if the state is marked as differing from the states of the other members. */
     bool diverged;
-    bool done; /* True if an earlier recovery has already done the work, so nothing is changed. */
+    /* True if the directory has already been recovered.  This recovery then changes nothing. */
+    bool done;
 };
 struct recovery_request {
     const char *name;
-    /* The node's address in the new configuration, if the old log does not name one. */
+    /* The node's Raft address in the recovered cluster.  It is used only if the old log has no
+     * valid address for the node. */
     const char *raft_addr;
     uint64_t min_revision; /* The new cluster's revision jumps forward to at least this number. */
     /* If not 0, the recovery fails unless the node is in the cluster with this id. */
@@ -48,8 +51,8 @@ struct recovery_request {
     void *arg;
 };
 /* Makes the node in `path` the only member of a new cluster.  The node keeps its state, and the log
- * entries that continue the state.  Returns ERR_CORRUPT if neither the state nor the log is usable.
- * After a crash, the call can be repeated. */
+ * entries that follow the state's last applied entry.  Returns ERR_CORRUPT if neither the state nor
+ * the log is usable.  After a crash, the call can be repeated. */
 MUST_CHECK enum err data_directory_recover(const char *path, const struct recovery_request *request,
                                            struct recovery *out, char *message);
 

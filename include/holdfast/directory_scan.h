@@ -9,15 +9,16 @@
 #include <holdfast/snapshot_info.h>
 
 struct directory_scan {
-    /* Whether the directory exists, and has the file LOCK, the log's data file and the state's data
-     * file. */
+    /* Whether each of these exists: the directory itself, its file LOCK, the log's data file, and
+     * the state's data file. */
     bool exists, lock, log, state;
     /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
     bool creating, old_state, incoming;
     bool restoring; /* True if the marker file of an unfinished restore exists. */
     /* True if the folder `set-aside.log` exists, with log entries that a snapshot replaced. */
     bool entries_set_aside;
-    /* The name of one file that is not Holdfast's.  It is empty if there is none. */
+    /* The name of a file in the directory that does not belong to Holdfast, or "" if there is no
+     * such file. */
     char other[256];
     bool running; /* True if a process holds the directory's lock. */
     /* The pid of the process that holds the lock, or 0 if that process is in another pid

@@ -1,11 +1,10 @@
 /* envelope.h - the envelope, which identifies the sender and the receiver of messages between
  * nodes.
  *
- * Nodes talk over HTTP.  Each request body and each response body is an envelope followed by
- * frames (frame.h).  For example:
+ * A node opens a connection to a peer with an HTTP upgrade, and then sends batches of messages on
+ * it, called bodies.  Each body is an envelope followed by frames (frame.h).  For example:
  *
- *     request   envelope (1 -> 2) | FRAME_RAFT: append, 2 records | FRAME_RAFT: heartbeat
- *     response  envelope (2 -> 1) | any frames that node 2 has ready for node 1 */
+ *   envelope (1 -> 2) | FRAME_RAFT: append, 2 records | FRAME_RAFT: heartbeat */
 #ifndef HOLDFAST_ENVELOPE_H
 #define HOLDFAST_ENVELOPE_H
 
@@ -32,8 +31,9 @@ struct envelope {
 };
 
 void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE_SIZE]);
-/* Returns ERR_BAD_REQUEST if the bytes are not a valid envelope, or if the two programs have no
- * frame version in common.  `why` then points to a static sentence that says what is wrong. */
+/* Returns ERR_BAD_REQUEST if the bytes are not a valid envelope, or if the sender and this program
+ * have no version of the frame format in common.  `why` then points to a static string that says
+ * what is wrong. */
 MUST_CHECK enum err envelope_decode(struct slice bytes, struct envelope *out, const char **why);
 
 #endif

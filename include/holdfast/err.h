@@ -25,7 +25,7 @@ enum err {
     ERR_TOO_LARGE,
     ERR_URI_TOO_LONG,
     ERR_UNSUPPORTED_MEDIA_TYPE,
-    /* The errors in this group refuse a change of the cluster's members. */
+    /* A request to change the cluster's members can fail with the next four errors. */
     ERR_NO_MEMBER,
     ERR_MEMBER_EXISTS,
     ERR_QUORUM_AT_RISK,
@@ -43,7 +43,8 @@ enum err {
     /* The requested revision is no longer in the history, because it has been compacted. */
     ERR_COMPACTED,
     /* The next two errors occur during a rolling upgrade. */
-    /* The write uses a feature of a cluster version that is not yet in effect. */
+    /* The write needs a feature of a newer cluster version, and the upgrade to that version has not
+     * been finalized yet. */
     ERR_NOT_FINALIZED,
     /* The cluster version cannot be raised, because a member is not known to support the new
      * one. */

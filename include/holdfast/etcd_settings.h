@@ -12,8 +12,8 @@
  * followed by "=VALUE".  Returns NULL if the setting is unknown. */
 const char *etcd_settings_advice(const char *setting);
 
-/* If the arguments contain a flag that only etcd has, prints advice on each of their etcd flags to
- * standard error, and returns true.  Otherwise prints nothing, and returns false. */
+/* If `argv` contains a flag that only etcd has, prints advice to standard error for each etcd flag
+ * in `argv`, and returns true.  Otherwise prints nothing, and returns false. */
 bool etcd_settings_explain_flags(int argc, char **argv);
 
 /* Logs a warning for each environment variable, such as ETCD_NAME, that would configure an etcd

@@ -19,10 +19,11 @@ bool file_user_set(uid_t user, gid_t group, const char *path);
 /* Returns the group that will own the files that this thread creates. */
 gid_t file_user_group(void);
 
-/* file_user_suspend gives this thread root's rights again, until it calls file_user_resume.  Use
- * the pair around the access to a file that the operator has named, such as a key or a backup,
- * because the other user may not be allowed to open it.  Pairs may be nested.  Both functions
- * preserve errno, and have no effect unless file_user_set was called. */
+/* file_user_suspend gives this thread root's file permissions back, until it calls
+ * file_user_resume.  Put the two calls around any access to a file that the operator has named,
+ * such as a key or a backup, because the user set by file_user_set may not be allowed to open that
+ * file.  The calls may be nested.  Both functions preserve errno, and have no effect unless
+ * file_user_set was called. */
 void file_user_suspend(void);
 void file_user_resume(void);
 /* Calls stat(2) between file_user_suspend and file_user_resume, that is, with root's rights. */

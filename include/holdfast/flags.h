@@ -34,8 +34,8 @@ struct flag {
      * of subcommands, that accepts the flag. */
     unsigned groups;
     const char *former_name; /* An older name of the flag that is still accepted, or NULL. */
-    /* If not NULL, this row begins a section of the help with this title.  Sections are shown only
-     * for a command that takes the whole table. */
+    /* If not NULL, this flag begins a new section of the help text, with this title.  The titles
+     * are shown only for a command that accepts all flags of the table. */
     const char *heading;
     /* True for a flag that few users need.  --help omits the flag, and --help-all lists it. */
     bool is_hidden;

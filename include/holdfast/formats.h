@@ -17,8 +17,8 @@ enum {
     STATE_VERSION_NEWEST = 9,
     FRAME_VERSION_OLDEST = 9,
     FRAME_VERSION_NEWEST = 9,
-    /* Backups and snapshots have the row stream format.  Every release must restore the backups of
-     * all earlier releases, so the oldest version never rises. */
+    /* The "row stream" is the format of backups and snapshots.  Every release must be able to
+     * restore the backups of all earlier releases, so ROW_STREAM_VERSION_OLDEST never rises. */
     ROW_STREAM_VERSION_OLDEST = 1,
     ROW_STREAM_VERSION_NEWEST = 1,
 };

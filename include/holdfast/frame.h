@@ -42,8 +42,8 @@ enum frame_type {
     FRAME_ACKNOWLEDGED = 16,
     /* Each member regularly reports its health and its free space to the others. */
     FRAME_REPORT = 17,
-    /* Answers a FRAME_REPORT whose `request` is not 0, so that the reporter can measure the round
-     * trip and compare the clocks. */
+    /* Answers a FRAME_REPORT whose `request` field is not 0.  The report's sender uses the reply to
+     * measure the round trip, and to compare the two nodes' clocks. */
     FRAME_REPORT_REPLY = 18,
 };
 enum { FRAME_TYPE_LAST = FRAME_REPORT_REPLY };
@@ -117,10 +117,11 @@ struct frame {
         } read_index_reply;
         struct leader_view info_reply;
         struct {
-            /* The sender's applied index.  An older snapshot would be useless to it. */
+            /* The applied index of the node that asks for the snapshot.  A snapshot older than this
+             * index would be useless to that node. */
             raft_index applied;
-            /* The checksum of a snapshot that arrived damaged and must not be offered again, or
-             * 0. */
+            /* If the sender has received a damaged snapshot, this is that snapshot's checksum, so
+             * that it is not offered again.  Otherwise it is 0. */
             uint64_t damaged_checksum;
             /* The size of the largest snapshot that the sender can store, or 0 for no limit. */
             uint64_t max_size;
@@ -151,11 +152,12 @@ struct frame {
         struct {
             raft_term term;   /* The term in which the sender leads. */
             raft_index index; /* The log index for which the leader wants the digest.  Never 0. */
-            /* The latest index at which a majority had the same digest, which is `agreed`.  Both
-             * are 0 until the first agreement. */
+            /* `agreed_index` is the latest log index at which a majority had the same digest, and
+             * `agreed` is that digest.  Both are 0 until the first agreement. */
             raft_index agreed_index;
             uint64_t agreed;
-            /* True if the members' digests at `index` differ, and none of them has a majority. */
+            /* True if the members' digests at `index` differ, and no digest is shared by a
+             * majority. */
             bool undecided;
         } digest;
         struct {

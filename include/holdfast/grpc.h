@@ -39,11 +39,11 @@ struct h2_stream *grpc_stream_of(const struct http_request *request);
 const char *grpc_header(const struct h2_stream *stream, const char *name);
 
 /* Sets the callbacks of a streaming call.  `ready` runs when input has arrived or ended, or when a
- * slow client has caught up.  `on_close` runs when the client is gone; the handler must still call
- * grpc_finish.  For a call without these callbacks, the server reports a disconnect through
- * `cancel` in its configuration.
+ * slow client has caught up.  `on_close` runs when the client has disconnected; the handler must
+ * still call grpc_finish.  If a call has not set these callbacks, the server reports a disconnect
+ * through the `cancel` callback in the server's configuration.
  *
- * Returns false if the disconnect has already been reported. */
+ * Returns false if the client has already disconnected and the server has reported that. */
 bool grpc_listen(struct h2_stream *stream, const struct http_stream_events *events);
 /* Turns off the write timeout for this stream, so that the client may stop reading for any time. */
 void h2_stream_allow_pause(struct h2_stream *stream);

@@ -1,5 +1,5 @@
-/* hex.h - converts between bytes and hexadecimal text.  We write and accept whole values only in
- * lower case, so that an id or a checksum has exactly one spelling. */
+/* hex.h - converts between bytes and hexadecimal text.  hex_encode writes only lower case, and
+ * hex_decode accepts only lower case, so that an id or a checksum has exactly one spelling. */
 #ifndef HOLDFAST_HEX_H
 #define HOLDFAST_HEX_H
 

@@ -70,8 +70,8 @@ struct http_config {
     uint32_t evict_after_ms;
     /* The limit on the total bytes of large request bodies and large unsent responses. */
     size_t buffered_max;
-    /* Servers that share `buffered_max` pass the same budget here.  With NULL, the server has a
-     * budget of its own. */
+    /* Several servers can share the limit `buffered_max` by passing the same budget here.  With
+     * NULL, the server has a budget of its own. */
     struct budget *byte_budget;
     /* The time allowed from the first byte of a request to the end of its headers. */
     uint32_t headers_timeout_ms;
@@ -98,18 +98,19 @@ struct http_config {
      * optional function returns true for a call, the handler gets the call as soon as its headers
      * have arrived. */
     bool (*grpc_starts_early)(const struct h2_stream *stream);
-    /* Maps the IP address of a new connection to a client number for budget.h.  `arg` is the
-     * handler's argument.  If this function is set, the server shares connections and buffered
-     * bytes fairly between clients, and records each limit that it reaches (overload.h).  Leave it
-     * NULL on the raft port. */
+    /* Maps the IP address of a new connection to the number that identifies the client in budget.h.
+     * `arg` is the handler's argument.  If this function is set, the server shares connections and
+     * buffer memory fairly between clients, and records when it reaches a limit (overload.h).
+     * Leave it NULL on the raft port. */
     uint64_t (*client_of)(void *arg, const char *address);
-    /* If `cancel` is NULL, the server waits for the handler's response in any case. */
+    /* This optional callback asks the handler to give up a request that it has not answered yet.
+     * If it is NULL, the server always waits for the handler's response. */
     http_cancel_fn *cancel;
-    /* This optional function supplies extra headers for the errors that the server reports without
-     * the handler.  It fills at most `max` elements of `out` and returns their number.  The strings
-     * must stay valid until its next call. */
+    /* An optional callback that supplies extra headers for the error responses that the server
+     * sends by itself, without calling the handler.  It fills at most `max` elements of `out` and
+     * returns their number.  The strings must stay valid until its next call. */
     size_t (*error_headers)(void *arg, bool secure, struct http_header *out, size_t max);
-    /* With NULL, the server speaks plain HTTP.  A TLS handshake must finish within
+    /* The TLS settings, or NULL for plain HTTP.  A TLS handshake must finish within
      * `headers_timeout_ms`. */
     struct tls *tls;
 };
@@ -185,14 +186,14 @@ const char *http_request_certificate(const struct http_request *request);
  * made with the shared cluster key have no certificate to check, so they always pass.  Returns
  * false if the connection has ended. */
 bool http_request_matches_host(const struct http_request *request, const char *host);
-/* http_request_peer copies the client's IP address, as text, to a buffer of this size.  It works
- * even after the connection has ended. */
+/* The size of the buffer into which http_request_peer copies the client's IP address, as text.
+ * That function works even after the connection has ended. */
 enum { HTTP_PEER_MAX = 64 };
 void http_request_peer(const struct http_request *request, char out[HTTP_PEER_MAX]);
-/* Sets `value` to a decoded query parameter, or returns false if the parameter is absent.  A
- * parameter without '=', as in `?flag`, has an empty value.  The server refuses requests that
- * repeat a parameter, except for `exclude`; use http_request_query_has to look for one of its
- * values. */
+/* Sets `value` to the decoded value of the query parameter `name`, or returns false if the
+ * parameter is absent.  A parameter without '=', as in `?flag`, has an empty value.  Only the
+ * parameter `exclude` may be repeated in a request; the server refuses other repeats.  Use
+ * http_request_query_has to test whether `exclude` has a given value. */
 bool http_request_query(const struct http_request *request, const char *name, struct slice *value);
 bool http_request_query_has(const struct http_request *request, const char *name,
                             const char *value);
@@ -275,15 +276,16 @@ void http_tunnel_close(struct http_tunnel *tunnel);
  * request's connection will be closed after its response.  http_reply does not check the limit
  * itself. */
 bool http_reply_fits(struct http_request *request, size_t size);
-/* Returns the client number that `client_of` in the configuration gave to the request's IP
- * address. */
+/* Returns the number that identifies the request's IP address as a client in budgets (budget.h).
+ * It comes from the configuration's `client_of` callback. */
 uint64_t http_request_address_client(const struct http_request *request);
-/* Counts the request's connection and buffers against the authenticated `client` from now on,
- * instead of against its IP address (budget.h).  Does nothing if `client` is anonymous. */
+/* From now on, the budgets for connections and buffers (budget.h) count this request's connection
+ * against the authenticated `client`, and not against the IP address.  Does nothing if `client` is
+ * anonymous. */
 void http_request_set_client(struct http_request *request, uint64_t client);
 /* Marks the request's connection as belonging to a cluster member.  From now on the connection is
- * read at normal priority and is exempt from the memory limit.  At the connection limit, it is
- * closed only after the idle connections of other senders. */
+ * read at normal priority and is exempt from the memory limit.  When the server reaches its
+ * connection limit, it closes idle untrusted connections before this one. */
 void http_request_trust(struct http_request *request);
 
 /* Stores a pointer for the handler's own use until the request is answered. */

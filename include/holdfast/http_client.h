@@ -48,7 +48,8 @@ struct http_client_request {
     /* The time allowed for the TCP connect to each IP address.  The name lookup has the resolver's
      * own timeouts. */
     uint32_t connect_timeout_ms;
-    /* The time allowed for the TLS handshake, and then for each wait for more of the response. */
+    /* The timeout for the TLS handshake.  It also limits each wait for more bytes of the
+     * response. */
     uint32_t response_timeout_ms;
 };
 
@@ -72,8 +73,8 @@ struct http_client_response {
     int status;
     const char *head; /* The status line and the headers as one string, without the final CRLF. */
     struct blob *body;
-    /* With status 101, the callback takes ownership of the connection.  Otherwise the client closes
-     * it. */
+    /* If the status is 101 (Switching Protocols), the callback takes ownership of the connection.
+     * Otherwise the HTTP client closes the connection. */
     struct bufferevent *connection;
 };
 

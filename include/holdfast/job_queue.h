@@ -40,17 +40,18 @@ struct job_queue {
      * taking the mutex. */
     /* The events that job_queue_raise has set: QUEUE_WOKEN, QUEUE_CLOSED, both or neither. */
     atomic_uint raised;
-    /* The total size of all records that have been added and not yet released.  This includes
-     * records that the receiver has already taken from the queue. */
+    /* The total size of all records (byte strings that the queue has copied) that are not yet
+     * released.  This includes records that the receiver has already taken from the queue. */
     atomic_size_t record_bytes;
 };
 
 /* The conditions that a thread can wait for with job_queue_wait. */
 enum queue_event {
-    QUEUE_JOBS = 1 << 0,    /* At least one job is in the queue. */
-    QUEUE_DRAINED = 1 << 1, /* All records that were added have been processed and released. */
-    /* Another thread has asked for the receiver's attention.  The event stays set until
-     * job_queue_wait has returned it once. */
+    QUEUE_JOBS = 1 << 0, /* At least one job is in the queue. */
+    /* All jobs from job_queue_add_record have been processed and released. */
+    QUEUE_DRAINED = 1 << 1,
+    /* Another thread has woken the queue's consumer, for a reason other than a job.  The event
+     * stays set until job_queue_wait has returned it once. */
     QUEUE_WOKEN = 1 << 2,
     /* The receiver must finish the remaining jobs and exit.  This event is never cleared. */
     QUEUE_CLOSED = 1 << 3,
@@ -80,9 +81,9 @@ void job_queue_take(struct job_queue *queue, struct job_list *taken);
  * queue is closed and no job is left. */
 void *job_queue_next(struct job_queue *queue, struct job_list *taken);
 
-/* Queues a copy of `bytes`, and returns the total size of all unreleased records, including the new
- * one.  If that total would exceed `bytes_max`, or memory is exhausted, nothing is queued and the
- * result is 0. */
+/* Queues a copy of `bytes` as a record.  Returns the total size of all records that
+ * job_queue_release has not freed yet, including the new one.  If that total would exceed
+ * `bytes_max`, or memory is exhausted, queues nothing and returns 0. */
 size_t job_queue_add_record(struct job_queue *queue, struct slice bytes, size_t bytes_max);
 /* Frees a record that the receiver has processed, which makes room for new records. */
 void job_queue_release(struct job_queue *queue, struct job_record *record);

@@ -66,8 +66,8 @@ struct kv_page {
 /* An encoded item takes this many bytes in addition to its key and its value. */
 enum { KV_ITEM_OVERHEAD = 40 };
 
-/* These three functions copy their argument to the end of the page.  An item's `value_size` is used
- * only if its `value` is empty. */
+/* These three functions append a copy of their second argument to `page`.  If an item's `value` is
+ * empty, its `value_size` is recorded as the size.  Otherwise `value_size` is ignored. */
 void kv_page_add(struct kv_page *page, const struct kv_item *item);
 void kv_page_add_change(struct kv_page *page, const struct kv_change *change);
 void kv_page_append(struct kv_page *page, struct slice encoded);

@@ -17,8 +17,8 @@ struct info_member {
     enum health health;
     bool is_needed; /* True if the cluster may stop when this member alone fails. */
     bool is_weak;   /* True for a voter whose health is too bad to count it towards a majority. */
-    /* Bit i is set if this member cannot reach the voter members[i] of struct leader_view.  Voters
-     * with `is_weak` are left out on both sides. */
+    /* Bit i is set if this member cannot reach the voter `members[i]` of struct leader_view.  A
+     * voter with `is_weak` has no bits set here, and its bit is never set for another member. */
     uint16_t cut;
     /* The highest cluster version that the member's program supports, or 0 if the leader has not
      * heard from the member. */
@@ -28,7 +28,8 @@ struct info_member {
 struct leader_view {
     raft_term term;
     raft_index commit, last;
-    uint8_t may_fail; /* The cluster keeps serving if any `may_fail` more voters fail. */
+    /* How many more voters can fail, whichever they are, without stopping the cluster. */
+    uint8_t may_fail;
     uint32_t n;
     struct info_member members[MEMBERS_MAX];
 };

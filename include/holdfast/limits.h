@@ -11,17 +11,18 @@ enum {
     /* A key longer than this is stored in several pieces (segments), because LMDB limits the
      * size of its keys.  Each further segment makes a lookup more expensive. */
     KEY_SEGMENT_SIZE = 448,
-    /* The bytes that each stored key counts against the storage quota, in addition to the sizes
-     * of the key and its value. */
+    /* Each stored key counts this many bytes against the storage quota, in addition to the sizes of
+     * the key and its value. */
     KEY_OVERHEAD = 80,
-    /* The default and the maximum of --max-request-size.  Only the APIs check that option.  All
-     * inner limits allow for the maximum, so that nodes with different settings work together. */
+    /* The default and the maximum of --max-request-size.  Only the client APIs enforce that option.
+     * All internal limits are sized for the maximum, so that nodes with different settings work
+     * together. */
     REQUEST_SIZE_DEFAULT = 1536 * 1024,
     REQUEST_SIZE_MAX = 10 * 1024 * 1024,
     VALUE_SIZE_MAX = REQUEST_SIZE_MAX,
     /* The total size of a request's HTTP headers, not counting the request line. */
     REQUEST_HEADERS_MAX = 16 * 1024,
-    /* The size of one write after it has been encoded as a command for the Raft log. */
+    /* The maximum size of one write after it has been encoded as a command for the Raft log. */
     COMMAND_SIZE_MAX = REQUEST_SIZE_MAX + 1024 * 1024,
     /* The size of a list request's glob pattern, and also of its delimiter. */
     PATTERN_SIZE_MAX = 1024,
@@ -32,41 +33,44 @@ enum {
 
     /* ---- batches and transactions */
 
-    /* The number of operations in one batch or transaction, including its comparisons. */
+    /* The maximum number of operations in one batch or transaction, including its comparisons. */
     BATCH_OPS_MAX = 10 * 1024,
     /* A batch with more operations than this is treated as expensive: the leader queues such
      * writes and paces them, so that they do not hold up other writes. */
     BATCH_OPS_ORDINARY = 1024,
-    /* The total size of the data that the gets and lists of one batch may return. */
+    /* The maximum total size of the data that the gets and lists of one batch may return. */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024,
-    /* A batch or transaction is encoded as a list of operations, called a program.  A
-     * transaction needs one extra operation there, which jumps over the "else" branch. */
+    /* A batch or transaction is encoded as a list of operations, called a program.  A transaction's
+     * program has one extra operation, which jumps over the "else" branch. */
     PROGRAM_OPS_MAX = BATCH_OPS_MAX + 1,
     /* The number of key ranges that one batch or transaction may compare, list or delete. */
     PROGRAM_RANGES_MAX = 256,
     /* How much one batch or transaction may read, in units of work.  One unit is a step to the
      * next row, or 256 bytes read, and takes about 50 ns (docs/internals/WORK.md). */
     PROGRAM_READ_MAX = 10 * 1000 * 1000,
-    /* The result of a revert names up to this many keys that were put, as many that were
-     * deleted, and as many that were skipped.  Further keys are only counted. */
+    /* The result of a revert has three lists of keys: put, deleted and skipped.  Each list names at
+     * most this many keys.  Further keys are only counted. */
     REVERT_LISTED_MAX = 100,
-    /* The result of a revert names no further keys once the named ones have this total size. */
+    /* The result of a revert lists the affected keys only until their total size reaches this many
+     * bytes. */
     REVERT_LISTED_BYTES = 48 * 1024,
-    /* An import from etcd is split into log entries with at most this many changes or leases. */
+    /* An import from etcd is split into several log entries.  Each entry holds at most this many
+     * key changes or leases. */
     IMPORT_ITEMS_MAX = 2000,
 
     /* ---- leases, locks and idempotency keys */
 
-    /* The number of leases in the cluster.  Each key that has its own time to live uses one. */
+    /* The most leases in a cluster.  Each key with its own time to live counts as one lease. */
     LEASES_MAX = 256 * 1024,
     LEASE_TTL_MIN_MS = 1000,
-    /* A lock's name must be shorter than a key, because the lock's keys append a lease id to it. */
+    /* A lock's keys consist of its name plus a lease id, so the name must leave room for the id. */
     LOCK_NAME_MAX = KEY_SIZE_MAX - 32,
     IDEMPOTENCY_KEY_MAX = 64,
     /* With the header Idempotency-Done, a write lists the idempotency keys of earlier writes
      * that the client will not retry.  The header may list this many keys. */
     IDEMPOTENCY_DONE_MAX = 16,
-    /* The number of idempotency keys that the cluster stores, each with the result of its write. */
+    /* The maximum number of idempotency keys that the cluster stores, each with the result of its
+     * write. */
     IDEMPOTENCY_KEYS_MAX = 256 * 1024,
     /* The total size of the stored idempotency keys and their results.  The last result that is
      * stored may take the total above this limit. */
@@ -83,7 +87,8 @@ enum {
      * portions. */
     WATCH_REVISION_BYTES = 1024 * 1024,
     WATCH_HEARTBEAT_MIN_MS = 100,
-    /* The longest interval between a watch's heartbeats, and the longest long poll with ?wait=. */
+    /* The upper limit for a watch's heartbeat interval, and for the duration of a long poll
+     * (?wait=). */
     WATCH_WAIT_MAX_MS = 10 * 60 * 1000,
 
     /* ---- roles, tokens and logins */
@@ -102,11 +107,13 @@ enum {
 
     /* ---- requests that wait on one node */
 
-    /* The number of writes that are waiting to be committed, and their total size. */
+    /* The limits on the number and the total size of the writes that are waiting to be
+     * committed. */
     PROPOSALS_MAX = 16 * 1024,
     PROPOSALS_BYTES_MAX = 64 * 1024 * 1024,
-    /* The leader queues and paces writes that read much or return much.  These are the limits on
-     * the number and the total size of the writes in each such queue. */
+    /* The leader puts writes that read or return a lot of data into separate queues, and limits
+     * their rate.  These are the limits on the number and the total size of the writes in each of
+     * those queues. */
     EXPENSIVE_WRITES_MAX = 1024,
     EXPENSIVE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
     /* The number of reads that are waiting for the node to learn and apply the leader's commit
@@ -115,7 +122,7 @@ enum {
     /* If a node's own state denies access, the node catches up with the leader and checks again,
      * because the permission may be new.  This many requests may wait for that second check. */
     AUTH_RECHECKS_MAX = 1024,
-    /* The number of reads that are waiting for a revision that the node has not reached yet. */
+    /* The most reads that may wait for a revision that the node has not reached yet. */
     WAITS_MAX = 1024,
     /* The number of password logins that are waiting for the cluster or for password hashing. */
     LOGINS_MAX = 256,
@@ -124,16 +131,16 @@ enum {
 
     /* ---- connections */
 
-    /* The number of threads that serve HTTP, in addition to the main event loop. */
+    /* The maximum number of threads that serve HTTP, in addition to the main event loop. */
     HTTP_THREADS_MAX = 16,
-    /* The total memory for buffered request bodies and responses.  Only those above 16 KiB
-     * count. */
+    /* The total memory for buffered request bodies and responses.  Only bodies and responses larger
+     * than 16 KiB count toward this limit. */
     HTTP_BUFFERED_MAX = 128 * 1024 * 1024,
     GRPC_STREAMS_MAX = 4096, /* The number of concurrent gRPC calls on one connection. */
     /* The number of connections to --http-plain, the port without TLS for health probes. */
     PROBES_MAX = 256,
-    /* The number of incoming streams of messages from one other node.  The number is small
-     * because each stream may buffer nearly PEER_BODY_MAX bytes. */
+    /* The maximum number of incoming message streams from one other node.  It is small because each
+     * stream may buffer nearly PEER_BODY_MAX bytes. */
     PEER_STREAMS_MAX = 4,
     /* The total memory for buffering the requests that non-members send to the raft port. */
     PEER_BUFFERED_MAX = 64 * 1024 * 1024,
@@ -147,9 +154,9 @@ enum {
     NODE_NAME_MAX = 64, /* The length of the name that the operator gives a node. */
     /* The length of host:port as text: 255 characters for the host, a colon, and 5 digits. */
     ADDRESS_MAX = 261,
-    /* The maximum of --write-buffer.  One flush writes at most three quarters of the buffer, in
-     * one LMDB transaction.  That must stay below 512 MiB, above which LMDB starts to spill a
-     * transaction's pages to the disk before the commit. */
+    /* The maximum of --write-buffer.  One flush writes at most three quarters of the buffer, in one
+     * LMDB transaction.  The transaction must stay below 512 MiB, above which LMDB starts to spill
+     * its pages to the disk before the commit. */
     WRITE_BUFFER_BYTES_MAX = 640 * 1024 * 1024,
     /* The minimum of --degraded-after, apart from 0.  A member counts as degraded only after
      * twenty health checks, and those are at least 50 ms apart. */
@@ -159,8 +166,8 @@ enum {
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024,
     /* A snapshot is sent in pieces of at most this size, one in each message. */
     SNAPSHOT_CHUNK_MAX = 1024 * 1024,
-    /* A node that cannot send a snapshot now tells the follower to wait this long.  After a wait
-     * of this length, the follower asks the next possible sender. */
+    /* A node that cannot send a snapshot now tells the follower to wait this long.  A follower that
+     * is told to wait at least this long then tries another sender, if it has a choice. */
     SNAPSHOT_RETRY_MS = 500,
     /* A node that is still creating the requested snapshot tells the follower to wait this long.
      * This must be less than SNAPSHOT_RETRY_MS, so that the follower asks the same node again. */
@@ -176,12 +183,12 @@ enum {
  * This is the highest revision that it may jump to.  Lua and JavaScript still print numbers of
  * this size exactly. */
 #define JUMP_REVISION_MAX 99999999999999ULL
-/* The highest revision that an import from etcd accepts.  It leaves ample room below 2^53, above
- * which JSON parsers that use doubles round numbers. */
+/* The highest revision that an import from etcd accepts.  It is well below 2^53, because JSON
+ * parsers that use doubles round larger numbers. */
 #define IMPORT_REVISION_MAX (1ULL << 52)
 
-/* The largest HTTP body that is needed for a request with `size` bytes of keys and values.  JSON
- * may escape one byte as six, and 512 KiB more are allowed for member names and punctuation. */
+/* The largest HTTP body that a request with `size` bytes of keys and values can need.  JSON may
+ * escape one byte as six.  The extra 512 KiB are for JSON's field names and punctuation. */
 #define REQUEST_BODY_MAX(size) (6 * (size) + 512 * 1024)
 
 #endif

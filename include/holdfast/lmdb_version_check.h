@@ -5,10 +5,13 @@
 
 #include <holdfast/err.h>
 
-/* These functions check that this program knows the version of the LMDB library, and the version
- * that wrote one data file or both files of a data directory.  If not, they return ERR_FOREIGN with
- * advice in `message`.  Call them before any check for damage, to which such a file would look
- * damaged.  A file that cannot be opened passes, but a failed read is ERR_IO. */
+/* These functions check that this program supports the version of the LMDB library, and the LMDB
+ * version that wrote the data.  The first checks one data file, and the second checks both files of
+ * a data directory.
+ *
+ * An unsupported version gives ERR_FOREIGN, with advice in `message`.  A failed read gives ERR_IO,
+ * but a file that cannot be opened passes.  Call these functions before any check for damage,
+ * because a file of an unsupported version would look damaged. */
 MUST_CHECK enum err lmdb_version_check_file(const char *file, char *message);
 MUST_CHECK enum err lmdb_version_check_directory(const char *path, char *message);
 

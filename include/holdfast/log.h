@@ -2,12 +2,12 @@
  *
  * Each event is one line: a fixed lower-case sentence, followed by key=value pairs.  For example:
  *
- *     log_info("became leader", "term=%llu votes=%u/%u", ...);
+ *   log_info("became leader", "term=%llu votes=%u/%u", ...);
  *
- * In the JSON format, each pair becomes a member of an object.  So the names of the pairs must be
- * part of the format literal, and a name must be either a number in all lines or a string in all
- * lines.  Never log stored values or secrets.  Any thread may log, and lines of different threads
- * do not mix. */
+ * In the JSON format, each pair becomes a member of an object.  So the keys must be written
+ * literally in the format string, and a given key must always have a number or always have a string
+ * as its value.  Never log stored values or secrets.  Any thread may log, and lines from different
+ * threads are never interleaved. */
 #ifndef HOLDFAST_LOG_H
 #define HOLDFAST_LOG_H
 
@@ -75,8 +75,8 @@ enum { LOG_RECURRENCE_QUIET_MS = 2 * 60 * 1000 };
 #define log_recurring(level, sentence, ...) \
     (log_note_recurrence(sentence), log_write(level, sentence, __VA_ARGS__))
 void log_note_recurrence(const char *sentence);
-/* Logs that a problem has ended, for each sentence that log_recurring has not logged for
- * LOG_RECURRENCE_QUIET_MS.  Call this regularly, with the time of the monotonic clock. */
+/* Logs the end of each problem that log_recurring has not reported for LOG_RECURRENCE_QUIET_MS.
+ * Call this regularly, with the time of the monotonic clock. */
 void log_ended_recurrences(uint64_t now_ms);
 
 #endif

@@ -20,9 +20,10 @@ enum {
     RECORD_SIZE_MAX = RECORD_HEADER_SIZE + COMMAND_SIZE_MAX,
 };
 
-/* The class of cost that a log entry is allowed when it is applied.  A write is first proposed as
- * NOT_EXPENSIVE.  If it needs more, it changes nothing, and the leader proposes it again in one of
- * the expensive classes, which it paces (docs/internals/WORK.md). */
+/* How expensive a log entry is allowed to be when it is applied.  A write is first proposed as
+ * NOT_EXPENSIVE.  If it exceeds the limits of that class, it changes nothing, and the leader
+ * proposes it again in one of the expensive classes.  The leader pauses between expensive entries
+ * (docs/internals/WORK.md). */
 enum write_cost {
     EXPENSIVE_READS,   /* The entry may read as much as any transaction is allowed to. */
     EXPENSIVE_RESULTS, /* The entry reads few keys, but may return many bytes. */
@@ -47,18 +48,19 @@ void record_encode_header(const struct record *record, unsigned char out[RECORD_
 /* Returns the header and the payload in a new blob, which the caller owns. */
 struct blob *record_encode(const struct record *record);
 
-/* Returns ERR_CORRUPT if the checksum or the size is wrong.  A record can be intact and still come
- * from a newer release, so callers also ask record_unknown_part. */
+/* Decodes a record.  Returns ERR_CORRUPT if the checksum or the size is wrong.  An intact record
+ * may come from a newer release, so callers must also check it with record_unknown_part. */
 MUST_CHECK enum err record_decode(raft_index index, struct slice bytes, struct record *out);
 /* Decodes a record without verifying its checksum.  Use it only for bytes that record_decode has
  * accepted, or that this process has encoded. */
 struct record record_parse(raft_index index, struct slice bytes);
 
 /* Returns NULL if this program can apply the entry.  Otherwise returns a phrase for an error
- * message, such as "an unknown command".  A node must never store such an entry in its log.  The
- * function uses static buffers, so only one thread may call it. */
+ * message, such as "an unknown command".  A node must never store an entry that it cannot apply.
+ * The function uses static buffers, so only one thread may call it. */
 const char *record_unknown_part(const struct record *record);
-/* Returns true if this program knows the record's kind and cost.  Does not decode the payload. */
+/* Returns true if record->kind and record->cost have values that this program knows.  Does not
+ * decode the payload. */
 bool record_type_is_known(const struct record *record);
 
 #endif

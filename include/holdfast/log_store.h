@@ -50,8 +50,8 @@ struct log_job {
     /* A job that installs a snapshot may ask for a copy of the entries that it erases.  The store
      * makes that copy durable before it writes the job. */
     struct set_aside set_aside;
-    /* The submitter may note its clock here, for its own statistics.  The store ignores the
-     * field. */
+    /* The submitter may store the time of submission here, for its own statistics.  The store
+     * ignores this field. */
     uint64_t submitted_us;
 };
 
@@ -91,7 +91,8 @@ typedef void log_done_fn(void *arg, struct log_job *job);
 /* Receives the log's entries one by one, and returns false to stop.  `record` stays valid until the
  * store's `read` returns, so a long read may hold many copied records in memory. */
 typedef bool log_read_fn(void *arg, raft_index index, struct slice record);
-/* Receives the result of the log store's `rewrite`.  `shortage` explains ERR_NO_SPACE. */
+/* Receives the result of the log store's `rewrite` operation.  If `err` is ERR_NO_SPACE, `shortage`
+ * says which resource ran out. */
 typedef void log_rewritten_fn(void *arg, enum err err, enum shortage shortage);
 
 struct log_store_ops {
@@ -110,20 +111,22 @@ struct log_store_ops {
      * only rows that are durable.  Returns ERR_NOT_FOUND if the row does not exist.  A damaged row
      * ends the process. */
     enum err (*meta_get)(struct log_store *, const char *key, char *out);
-    /* Defragments the log: after the jobs that are already queued, replaces its file by a packed
-     * copy.  This is safe against crashes.  A later `drain` calls `done`, and no second rewrite may
-     * begin before that.  If the result is ERR_NO_SPACE, ERR_IO or ERR_CORRUPT, the old file stays
-     * in use.  The in-memory store has no file, so there this pointer is NULL. */
+    /* Defragments the log.  Once the jobs that are already queued have finished, the store replaces
+     * its file with a packed copy, in a crash-safe way.  A later call of `drain` calls `done`, and
+     * no other rewrite may begin until then.  If the result is ERR_NO_SPACE, ERR_IO or ERR_CORRUPT,
+     * the old file stays in use.  This pointer is NULL in the in-memory store, which has no
+     * file. */
     void (*rewrite)(struct log_store *, log_rewritten_fn *done, void *arg);
-    /* Allocates disk blocks in the background, until the store's `allocated_bytes` is at least
-     * `bytes`, and then wakes the event loop.  If the file system refuses, the store reports
-     * `was_refused` for a second.  The call is ignored while the data file is being replaced.
-     * A new file may report fewer allocated bytes than it uses, because it does not have the
-     * reserve for LMDB's free list yet. */
+    /* Allocates disk blocks in the background until the store's `allocated_bytes` reaches `bytes`,
+     * and then wakes the event loop.  If the file system refuses, `was_refused` in the store's
+     * statistics is true for a second.  The call is ignored while the data file is being replaced.
+     *
+     * For a new file, `allocated_bytes` may be less than the bytes in use, because the reserve for
+     * LMDB's free list is not allocated yet. */
     void (*allocate)(struct log_store *, uint64_t bytes);
     void (*stats)(struct log_store *, struct log_stats *out);
-    /* Writes the queued jobs, unless they lack space, and frees the store.  It calls no
-     * callbacks. */
+    /* Writes the queued jobs for which there is space, and frees the store.  No callbacks are
+     * called. */
     void (*close)(struct log_store *);
 };
 

@@ -18,8 +18,8 @@ enum { LOOKUPS_MAX = 128 };
 typedef void lookup_run_fn(void *query);
 typedef void lookup_done_fn(void *arg, const void *query);
 
-/* Copies the `size` bytes of `query`, and calls `run` with the copy on a new thread.  Afterwards it
- * calls `done` with the copy from the event loop, and frees the lookup.  Returns NULL if the
+/* Copies the `size` bytes of `query`, and calls `run` on the copy in a new thread.  When `run` has
+ * returned, the event loop calls `done` with the copy, and frees the lookup.  Returns NULL if the
  * process has too many lookups, threads or file descriptors. */
 struct lookup *lookup_start(struct event_base *base, lookup_run_fn *run, const void *query,
                             size_t size, lookup_done_fn *done, void *arg);

@@ -14,7 +14,8 @@
 #define META_MARK "mark"
 
 void meta_of_mark(struct raft_position mark, struct meta_put *row);
-/* Parses the text of the row that meta_of_mark writes.  Returns false if the text is malformed. */
+/* Parses the `meta` row that meta_of_mark writes, which holds the log position that a witness
+ * remembers in place of a log.  Returns false if `text` is malformed. */
 MUST_CHECK bool meta_parse_mark(const char *text, struct raft_position *out);
 
 #endif

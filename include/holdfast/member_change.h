@@ -11,8 +11,8 @@ enum member_change_type {
      * is set. */
     MEMBER_ADD = 1,
     MEMBER_REMOVE,
-    /* Adds the learner `new_id`, and removes the member `id` in the step that promotes the
-     * learner. */
+    /* Adds the learner `new_id`.  The configuration change that later promotes this learner also
+     * removes the member `id`. */
     MEMBER_REPLACE,
     MEMBER_PROMOTE, /* Makes a learner a voter. */
     MEMBER_MOVE,    /* Changes the raft address of a member. */
@@ -28,16 +28,16 @@ struct member_change {
     /* The address of the new member for MEMBER_ADD and MEMBER_REPLACE, or the member's new address
      * for MEMBER_MOVE. */
     char raft_addr[ADDRESS_MAX + 1];
-    /* If a new member itself asks to be added, this is the random id of its data directory.
-     * Otherwise it is 0.  A member that asks itself takes over the id of a learner that an operator
-     * has added for the same address, if that learner has never started. */
+    /* If a joining node sends this request itself, this is the random id of its data directory.
+     * Otherwise it is 0.  An operator may already have added a learner with the same address.  If
+     * that learner has never started, the joining node takes over its member id. */
     raft_incarnation incarnation;
     bool stay_learner;
     bool witness; /* True if the new member is a witness, a voter that stores no data. */
     bool force;   /* If set, a learner is promoted even though it lags or is unhealthy. */
 };
 
-/* The most bytes of the message that explains why a change was refused. */
+/* The maximum size, in bytes, of the message that explains why a membership change was refused. */
 enum { CHANGE_WHY_MAX = 400 };
 
 #endif

@@ -10,16 +10,16 @@
  * bytes that it adds to a member's state file.  The leader admits only writes whose charges the
  * members can store (docs/internals/SPACE.md). */
 struct space_report {
-    /* The member has allocated disk blocks for all writes until the sum of their charges reaches
-     * this total. */
+    /* The member has allocated enough disk blocks as long as the total charge of all writes stays
+     * within this limit. */
     uint64_t charge_limit;
-    /* How many bytes of charges the member could store at most, beyond what it has already flushed
-     * to its state file. */
+    /* The most bytes that writes could still add to the member's state file, counted from its last
+     * flush. */
     uint64_t free_bytes;
     /* The size of the largest entry that the member's log could take, or 0 if it can take none. */
     uint64_t entry_bytes;
-    /* If a write waits on the leader for disk space, the leader reports the write's size here, so
-     * that the members allocate that much. */
+    /* If a write is waiting on the leader for disk space, the leader reports the write's size here,
+     * so that the other members allocate space for it. */
     uint64_t wanted_bytes;
 };
 
@@ -35,7 +35,7 @@ enum health {
     HEALTH_STOPPING,
     HEALTH_DIVERGED,
     HEALTH_NO_SPACE, /* The member has no space even for entries that are already committed. */
-    /* A member with any of the following values cannot vote either. */
+    /* A member with any of the following values can neither lead nor vote. */
     HEALTH_HUNG,    /* The member's disk has stopped responding. */
     HEALTH_DAMAGED, /* The member's state is damaged, and it is fetching a new one. */
     HEALTH_DOWN,
@@ -55,8 +55,8 @@ struct measurements {
     /* How long a write to the member's log takes, or 0 if that is not known. */
     uint32_t log_write_us;
     uint8_t degraded; /* Bit d is set if the member is slow for the reason d of enum degradation. */
-    /* The number of peers that answer the member, and so of the elements in `peer` and
-     * `round_trip_us`. */
+    /* The number of peers that answer the member.  `peer` and `round_trip_us` have this many
+     * elements. */
     uint8_t n;
     /* Bit i is set if the link to peer[i] is blocked: small messages get through, but large ones do
      * not. */
@@ -64,7 +64,8 @@ struct measurements {
     raft_id peer[MEMBERS_MAX];
     uint32_t round_trip_us[MEMBERS_MAX];
 };
-/* Returns 0 if `peer` does not answer the member that made the measurements. */
+/* Returns the round-trip time from the measuring member to `peer`, or 0 if `peer` does not
+ * answer. */
 uint32_t measured_round_trip_us(const struct measurements *measured, raft_id peer);
 bool measured_is_blocked(const struct measurements *measured, raft_id peer);
 
@@ -78,18 +79,18 @@ struct member_report {
     uint32_t pause_ms;
     struct measurements measured;
     uint8_t priority; /* The value of the sender's flag --leader-priority. */
-    /* If not 0, an operator has chosen the receiver as the leader for this term.  The receiver then
-     * does not hand leadership to a member with a higher priority. */
+    /* The term for which an operator has chosen the receiver as the leader, or 0.  During that
+     * term, the receiver does not hand the leadership to a member with a higher priority. */
     raft_term pinned_term;
-    /* True if the sender has had a leader for longer than an election takes. */
+    /* True if the sender has known a leader for longer than the duration of an election. */
     bool has_lasting_leader;
-    /* True if the sender is a witness, a voter that stores no log.  Only a witness sets `mark` and
-     * `roster_checksum`. */
+    /* True if the sender is a witness (a voter that stores no log).  The fields `mark` and
+     * `roster_checksum` below are set only by a witness. */
     bool witness;
-    /* The last log entry that the witness has acknowledged. */
+    /* The index and term of the last log entry that the witness has acknowledged. */
     struct raft_position mark;
-    /* The checksum of the witness's list of members.  If the leader's list differs, the leader
-     * sends it in the reply. */
+    /* The checksum of the witness's list of members.  If the leader has a different list, it sends
+     * its own list in the reply. */
     uint64_t roster_checksum;
 };
 

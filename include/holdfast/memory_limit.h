@@ -9,19 +9,20 @@
 
 enum {
     MEMORY_AMPLE = 1024 * 1024 * 1024,
-    /* A lower detected limit is treated as this one, so that buffers do not shrink any further. */
+    /* If the detected memory limit is below this value, this value is used instead, so that buffers
+     * do not become too small. */
     MEMORY_MIN = 64 * 1024 * 1024,
-    /* By default, a node accepts at most one client connection for each this many bytes of its
-     * memory limit. */
+    /* By default, a node accepts at most (memory limit / MEMORY_PER_CONNECTION) client
+     * connections. */
     MEMORY_PER_CONNECTION = 256 * 1024,
 };
 
 /* Returns the limit on address space (`ulimit -v`) in bytes, or UINT64_MAX if there is none. */
 uint64_t memory_address_space(void);
 
-/* Returns how many bytes of memory the process may use, but at least MEMORY_MIN.  This is the
- * smallest of the machine's memory, the cgroup's limit, `ulimit -d`, and a quarter of `ulimit -v`.
- * The rest of the address space is left for mapped files. */
+/* Returns how many bytes of memory the process may use.  This is the smallest of the machine's
+ * memory, the cgroup's limit, `ulimit -d`, and a quarter of `ulimit -v`, but at least MEMORY_MIN.
+ * Only a quarter of `ulimit -v` counts, because mapped files need the rest of the address space. */
 uint64_t memory_detect(void);
 
 /* Sets the limit that memory_limit returns and memory_budget uses, and tunes malloc for it.  Call

@@ -1,5 +1,5 @@
-/* memory_stores.h - the three stores on a simulated disk in memory, for --storage=memory, the
- * tests and the simulator. */
+/* memory_stores.h - the log, state and snapshot stores on a simulated disk in memory.  They are
+ * used by --storage=memory, the tests and the simulator. */
 #ifndef HOLDFAST_MEMORY_STORES_H
 #define HOLDFAST_MEMORY_STORES_H
 

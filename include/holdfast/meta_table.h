@@ -18,14 +18,15 @@ struct meta_put {
 /* This row of the state's `meta` table holds a hash of the other replicated rows in `meta`.  That
  * hash is added to the digest, the checksum of the whole state.  A missing row means 0. */
 #define META_DIGEST "meta_digest"
-/* A large log entry may be written to the state in several transactions.  While the tables hold
- * only a part of an entry, these two `meta` rows have the tables' actual key count and digest. */
+/* The effects of a large log entry may be written to the state in several transactions.  While an
+ * entry is only partly written, these two `meta` rows hold the key count and the digest of the
+ * tables as they are on disk. */
 #define META_UNFINISHED_KEYS "unfinished_keys"
 #define META_UNFINISHED_DIGEST "unfinished_digest"
 
-/* A node is fenced, which means that it stops serving, when it meets a cluster that was restored or
- * recovered from its own.  This row of the log's `meta` table then holds a raft address of that
- * newer cluster.  The row is empty after the fence has ended. */
+/* When a node meets a newer cluster that was restored or recovered from the node's own cluster, the
+ * node is *fenced*: it stops serving.  This row of the log's `meta` table then holds a raft address
+ * of the newer cluster.  The row is empty after the fence has ended. */
 #define SUPERSEDED_ROW "superseded"
 /* This row of the log's `meta` table holds the data directory's secret key, as DIRECTORY_KEY_SIZE
  * bytes in hexadecimal.  With this key, the node signs receipts for the entries that it has

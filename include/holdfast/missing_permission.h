@@ -1,5 +1,5 @@
-/* missing_permission.h - puts the permission that a refused request lacks into words, for the
- * error message. */
+/* missing_permission.h - describes which permission a refused request lacks, for the error
+ * message. */
 #ifndef HOLDFAST_MISSING_PERMISSION_H
 #define HOLDFAST_MISSING_PERMISSION_H
 

@@ -10,8 +10,8 @@
 /* Returns a random id for a token or a lease.  The id is positive even as a signed number. */
 uint64_t random_id(void);
 /* token_make creates a token with a random id and secret, and fills in token->id and token->digest.
- * `text` receives the token as clients present it.  That text is shown to the user once, and is
- * stored nowhere. */
+ * `text` receives the string that clients send to authenticate.  That string is shown to the user
+ * once, and is stored nowhere. */
 enum { TOKEN_TEXT_SIZE = 63 }; /* A token has the form hf_ID_SECRET. */
 void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1]);
 

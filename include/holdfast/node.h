@@ -40,30 +40,35 @@ struct node_peer {
 struct node_config {
     struct identity identity;
     char http_addr[ADDRESS_MAX + 1]; /* The address to which other members redirect clients. */
-    /* The cluster's initial members.  A joining node has received this list from a member.  Once
-     * the stores contain a configuration, that takes precedence, and this list may be empty. */
+    /* The cluster's initial members.  A node that joins gets this list from an existing member.
+     * Once the log or the state contains a configuration, that configuration takes precedence, and
+     * this list may be empty. */
     struct node_peer members[MEMBERS_MAX];
     uint32_t n_members;
-    /* True if this node founds the cluster together with `members`, false if it joins. */
+    /* True if this node founds a new cluster together with `members`, and false if it joins an
+     * existing cluster. */
     bool bootstraps;
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t batch_entries; /* The most entries in one append message. */
-    /* How long the leader may delay entries for followers that a commit does not need. */
+    /* The leader sends new entries at once only to as many followers as a commit needs.  It may
+     * delay the entries for the other followers by this long. */
     uint32_t linger_ms;
-    /* The node counts as degraded once its disk, network or clock has been much worse than a
-     * majority's for this long.  0 turns the check off. */
+    /* The node counts as degraded once its disk, network or clock has been much worse than those of
+     * a majority of the voters for this long.  0 turns the check off. */
     uint32_t degraded_after_ms;
     uint32_t flush_ms; /* Applied changes are written to the state's file within this time. */
-    uint64_t scrub_ms; /* The interval of checks of the state's file for damage, or 0 for none. */
-    uint64_t log_keep; /* How many old log entries are kept for followers that lag. */
-    uint64_t log_keep_bytes; /* An approximate limit on the size of the `log_keep` entries. */
+    /* How often the state's file is checked for damage.  0 turns the check off. */
+    uint64_t scrub_ms;
+    uint64_t log_keep;       /* How many old log entries are kept for followers that lag. */
+    uint64_t log_keep_bytes; /* Approximately the most bytes of old log entries that are kept. */
     uint64_t snapshot_rate;  /* The most snapshot bytes sent per second, or 0 for no limit. */
     /* How many bytes of a snapshot are requested at once: at most SNAPSHOT_CHUNK_MAX, or 0 for the
      * default. */
     uint32_t snapshot_chunk;
     /* The memory for changes that are not yet in the state's file (--write-buffer). */
     uint64_t cache_bytes;
-    /* As leader, the node compacts old revisions so that about this many bytes of them remain. */
+    /* When this node is the leader, it compacts old revisions so that about this many bytes of
+     * history remain. */
     uint64_t history_bytes;
     /* As leader, the node also compacts revisions that are older than this.  0 means no limit. */
     uint64_t history_age_ms;
@@ -71,12 +76,13 @@ struct node_config {
      * to the whole cluster. */
     uint64_t quota;
     uint8_t leader_priority; /* A healthy voter with a higher priority takes over as leader. */
-    /* Whether this node requires client auth and peer TLS, as bits of enum recorded_protection.
-     * They are stored in the state, so that a restored backup is not started without them. */
+    /* Whether this node requires client authentication and TLS between peers, as bits of enum
+     * recorded_protection.  The bits are stored in the state, so that a node restored from a backup
+     * notices if it is started with weaker settings. */
     uint64_t protections;
     uint64_t seed;
-    /* Random bytes that become the data directory's secret key, if the log does not have one
-     * yet. */
+    /* Random bytes that become the data directory's secret key, unless a key is already stored with
+     * the log. */
     unsigned char secret[DIRECTORY_KEY_SIZE];
     bool pre_vote, check_quorum;
 };
@@ -102,15 +108,15 @@ struct node_host {
     /* Returns whether the root token that this credential was made from is still valid.  If this is
      * NULL, root tokens never become invalid. */
     bool (*is_root)(void *arg, const struct credential *credential);
-    /* Decrypts credential->sealed, an encrypted credential, with the stored token that it names.
-     * The server uses admission_unseal.  May be NULL. */
+    /* Decrypts the encrypted token in `credential->sealed`.  `stored` is the cluster's record of
+     * that token.  The server implements this callback with admission_unseal.  May be NULL. */
     void (*unseal)(void *arg, struct credential *credential, const struct auth_token *stored);
-    /* Called on the leader when a forwarded write with a trace context has completed, so that the
-     * host can record a span.  May be NULL. */
+    /* Called on the leader when it has completed a forwarded write that carries a trace context.
+     * The program that embeds the node can then record a tracing span.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
-    /* Called when the node stops serving because a cluster that was recovered or restored from its
-     * own runs at `raft_addr`.  The node keeps running.  node_new also calls this if an earlier
-     * process was stopped from serving in that way. */
+    /* Called when the node stops serving because a newer copy of its cluster, made by a recover or
+     * a restore, is running at `raft_addr`.  The node keeps running.  node_new also calls this if
+     * the node had already stopped serving for that reason before a restart. */
     void (*fenced)(void *arg, const char *raft_addr);
     void *arg;
 };
@@ -138,8 +144,8 @@ void node_free(struct node *node);
 /* Returns the callbacks through which the network reaches this node, for transport_start. */
 struct network_events node_network_events(struct node *node);
 
-/* Reports the result of a read of the state.  If `err` is ERR_CORRUPT or ERR_IO, calls the host's
- * `damaged`.  Ignores any other value. */
+/* Tells the node that reading the state has returned `err`.  If `err` is ERR_CORRUPT or ERR_IO, the
+ * node calls the callback `damaged` of its node_host.  Any other value is ignored. */
 void node_damaged(struct node *node, enum err err);
 
 /* Takes new values for the settings that may change while the node runs: degraded_after_ms,
@@ -150,7 +156,8 @@ void node_reconfigure(struct node *node, const struct node_config *config);
 /* Does one iteration's work: runs the timers, applies entries, and proposes the collected
  * writes. */
 void node_run(struct node *node);
-/* Returns the time of host->now_ms at which node_run must be called if nothing else happens. */
+/* Returns the time, on the clock of host->now_ms, at which node_run must next be called if no event
+ * arrives earlier. */
 uint64_t node_deadline(const struct node *node);
 /* Handles the jobs that the stores' threads have finished. */
 void node_on_storage(struct node *node);
@@ -163,22 +170,24 @@ bool node_stopped(const struct node *node);
 
 /* ---- client requests, each of which is a `struct op` (op.h) */
 
-/* Whether the applied state requires clients to authenticate.  If so, CREDENTIAL_UNCHECKED counts
- * as CREDENTIAL_NONE.  May be called from any thread. */
+/* Returns true if the applied state requires clients to authenticate.  A request whose credential
+ * was not read (CREDENTIAL_UNCHECKED) is then treated as having none.  May be called from any
+ * thread. */
 bool node_auth_enabled(const struct node *node);
 /* Whether the node's data comes from `holdfast restore` or `recover`, and its new cluster has not
  * begun to serve yet. */
 bool node_has_adopted_state(const struct node *node);
 
-/* Returns how long a request may need with the measured latencies of the cluster's disks and links.
- * May be called from any thread. */
+/* Returns how long a request can be expected to take at most, given the measured latencies of the
+ * cluster's disks and links.  May be called from any thread. */
 uint32_t node_request_timeout_ms(const struct node *node);
 
 /* Starts a request, after clearing the op's previous result.  The node owns the op until it calls
  * op->done, which may happen before this function returns. */
 void node_submit(struct node *node, struct op *op);
 
-/* Only for tests, which compare the state with the results of requests. */
+/* Returns the node's state machine.  Only tests use this, to compare the state with the results of
+ * requests. */
 struct statemachine *node_statemachine(struct node *node);
 
 /* ---- status and statistics */
@@ -190,11 +199,12 @@ struct node_status {
     raft_index commit, applied, first, last;
     raft_index durable; /* The last applied entry whose changes are in the state's file. */
     uint64_t revision, keys;
-    /* Identifies this cluster's sequence of revisions.  A cluster that is rebuilt from nothing uses
-     * the same revision numbers again, with another value here. */
+    /* Identifies this cluster's sequence of revisions.  A cluster that is rebuilt from scratch
+     * reuses the same revision numbers, but has a different `timeline`. */
     uint64_t timeline;
-    /* True until the node has applied what was committed before its start.  Its state may be older
-     * than one that clients have seen, so only reads with CONSISTENCY_STALE use that state. */
+    /* True until the node has applied all entries that were committed before it started.  Meanwhile
+     * its state may be older than what clients have already seen, so it serves only reads with
+     * CONSISTENCY_STALE. */
     bool catching_up;
     uint64_t compacted; /* Revisions before this one can no longer be read. */
     /* True if this node, as leader, has recently compacted old revisions for lack of space. */
@@ -228,12 +238,12 @@ struct node_status {
     /* The time since the leader's last message.  It is 0 on the leader, and UINT64_MAX if no leader
      * has been heard yet. */
     uint64_t leader_silence_ms;
-    /* After the loss of a leader, how much longer an ordinary election may take.  0 if there is a
-     * leader, or if the election is overdue. */
+    /* After the leader was lost, the time that remains until an election of normal length would be
+     * over.  It is 0 if there is a leader, or if that time has passed. */
     uint64_t election_due_ms;
     uint64_t log_write_us; /* The average duration of a log write, or 0 if none was recent. */
-    /* Which of this node's disk, network and clock are much worse than a majority's.  The mask has
-     * a bit for each enum degradation. */
+    /* A mask with one bit per enum degradation (disk, network, clock).  A bit is set if this node
+     * is much worse in that respect than a majority of the voters. */
     uint8_t degraded;
     /* The round-trip time within which this node reaches a majority, or 0 if that is unknown. */
     uint64_t majority_round_trip_us;
@@ -244,35 +254,40 @@ struct node_status {
     long pinned_by;
     bool space_low; /* True if the disk or the quota will soon refuse writes. */
     enum shortage
-        shortage;        /* Which resource is running out, if `no_space` or `space_low` is set. */
-    bool near_quota;     /* True if the quota is nearly used up, and ends before the disk does. */
-    uint64_t data_bytes; /* The size of the current keys and values, which the quota limits. */
-    uint64_t history_bytes;  /* The size of the changes after the revision `compacted`. */
-    uint64_t reusable_bytes; /* Disk space that the state's file owns, and does not use. */
+        shortage; /* Which resource is running out, if `no_space` or `space_low` is set. */
+    /* True if the quota is nearly used up, and will run out before the disk is full. */
+    bool near_quota;
+    uint64_t data_bytes;    /* The size of the current keys and values, which the quota limits. */
+    uint64_t history_bytes; /* The size of the history that has not been compacted yet. */
+    /* Disk space that is allocated to the state's file but is free for reuse. */
+    uint64_t reusable_bytes;
     uint64_t free_bytes;     /* The space for new data, in the state's file and on its disk. */
     bool snapshot_too_large; /* True if the node needs a snapshot, and has no space for it. */
     uint64_t largest_snapshot_bytes; /* The largest snapshot that would fit on this node's disk. */
     bool at_quota;
     uint64_t quota; /* The limit on `data_bytes`, or 0 if there is none. */
-    /* True while the node downloads a snapshot, of which it has `fetch_bytes` out of
-     * `fetch_size`. */
+    /* True while the node downloads a snapshot.  It has received `fetch_bytes` of the snapshot's
+     * `fetch_size` bytes. */
     bool fetching;
     uint64_t fetch_bytes, fetch_size;
-    /* The index of an entry from the leader that needs a newer version of this program, or 0. */
+    /* The index of a log entry from the leader that only a newer version of this program can
+     * understand, or 0 if there is none. */
     raft_index unknown_entry;
     uint16_t cluster_version; /* The feature level that all members use (cluster_version.h). */
     bool bootstrapping;       /* True while a new cluster waits for all its initial members. */
     bool voter, learner;      /* Both are false if the current configuration lacks this node. */
-    /* True if this node votes, but stores no data.  It has no log, and `last` is the newest entry
-     * that a leader has told it of. */
+    /* True if this node is a witness, which votes but stores no data.  A witness has no log, so the
+     * field `last` is the newest entry that a leader has reported to it. */
     bool witness;
     /* For how long a witness has stood in for a missing node, so that new entries have fewer copies
      * than usual.  0 if all copies are being made. */
     uint64_t fewer_copies_ms;
-    /* True if the leader commits with the witness instead of this node, which is then not ready. */
+    /* True if the leader commits entries with the witness's acknowledgement in place of this
+     * node's.  This node then reports itself as not ready. */
     bool bypassed;
-    /* If this node cannot be elected because the witness knows of an entry that it lacks, and no
-     * other voter is available, this is the index of that entry.  Otherwise 0. */
+    /* The index of an entry that the witness (a voter without a log) knows of and this node lacks,
+     * so that the witness refuses to vote for this node.  It is set only if a voter that may have
+     * the entry is down or cannot lead.  Otherwise it is 0. */
     raft_index refused_by_mark;
     /* If `refused_by_mark` is set, the names of the unavailable voters that may have the missing
      * entry, separated by commas. */
@@ -283,17 +298,18 @@ struct node_status {
 };
 void node_status(const struct node *node, struct node_status *out);
 
-/* Whether `revision` and `keys` may be shown.  They are outdated on a node that is catching up, and
- * meaningless on a witness. */
+/* Returns true if the status's `revision` and `keys` may be shown to users.  They are outdated on a
+ * node that is catching up, and meaningless on a witness, which stores no data. */
 static inline bool node_status_has_revision(const struct node_status *status)
 {
     return !status->catching_up && !status->witness;
 }
 
-/* The counters start at 0 with each process. */
+/* A node's statistics.  The counters are reset to 0 when the process restarts. */
 struct node_stats {
     uint64_t elections_started, terms_led, step_downs, leader_changes;
-    uint64_t leaders_seen;     /* Counts like `leader_changes`, but not the losses of a leader. */
+    /* How often a new leader became known.  `leader_changes` also counts each loss of a leader. */
+    uint64_t leaders_seen;
     uint64_t proposals_failed; /* Writes that failed by a timeout, overload or lack of a leader. */
     uint64_t msgs_in[RAFT_MSG_TYPES], msgs_out[RAFT_MSG_TYPES];
     uint64_t proposals, proposal_batches, reads, read_rounds, forwarded_out, forwarded_in;
@@ -318,7 +334,8 @@ struct node_stats {
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
     uint64_t idempotency_keys;
     uint64_t page_wait_us; /* The total time that the event loop has waited for reads from disk. */
-    /* For how long the node currently warns its peers that it may block on reads from disk. */
+    /* How long this node's event loop may block on disk reads, as currently announced to its peers.
+     * The peers add this time to their timeouts. */
     uint64_t pause_us;
     struct log_stats log;
     struct state_stats state;
@@ -366,15 +383,17 @@ struct node_transfer {
     raft_id to; /* The follower that receives the snapshot, for TRANSFER_SEND. */
     struct task_progress progress;
 };
-enum { NODE_TRANSFERS_MAX = 8 }; /* The status lists at most this many, and omits the rest. */
+enum { NODE_TRANSFERS_MAX = 8 }; /* The node's status lists at most this many transfers. */
 
 enum { NODE_LOG_TERMS_MAX = 16 };
 
-/* A second cluster that shares a member's address with this one, because `holdfast recover` or
- * `restore` has made one of the two clusters from the other. */
+/* Describes another cluster that has a member address in common with this cluster.  That happens
+ * when `holdfast recover` or `holdfast restore` has created one of the two clusters from the
+ * other. */
 struct other_cluster {
-    char raft_addr[ADDRESS_MAX + 1]; /* One of its nodes, or "" if there is no such cluster. */
-    bool is_newer;                   /* True if the other cluster was made from this one. */
+    /* The address of one of the other cluster's nodes, or "" if there is no other cluster. */
+    char raft_addr[ADDRESS_MAX + 1];
+    bool is_newer; /* True if the other cluster was made from this one. */
 };
 
 /* A *survivor* is a node that still has the data of an earlier cluster, and finds that a different
@@ -387,8 +406,10 @@ struct survivor {
     char data_dir[SURVIVOR_PATH_MAX + 1];
     struct raft_position last; /* The last entry of the node's log. */
     bool witness, has_leader;
-    char rival_addr[ADDRESS_MAX + 1]; /* Where the node has last found the other cluster. */
-    /* False if the other cluster was restored from a backup, and still waits for its members. */
+    /* The address at which this node last saw the rival cluster. */
+    char rival_addr[ADDRESS_MAX + 1];
+    /* False if the other cluster has no leader yet, because it was restored from a backup and still
+     * waits for its members. */
     bool rival_has_leader;
 };
 
@@ -399,14 +420,16 @@ struct occupant {
     raft_id id;
     raft_incarnation incarnation;
     bool bootstrapping, has_leader;
-    bool has_lineage; /* True if its cluster was made by `holdfast recover` or `restore`. */
+    /* True if the occupant's cluster was created by `holdfast recover` or `restore`. */
+    bool has_lineage;
 };
-/* Whether `occupant` belongs to a different cluster that has taken over the address of one of this
- * node's voters.  If so, fills `out` with a description of this node, except for `data_dir`. */
+/* Whether `occupant` belongs to a different cluster that has taken over the address of a voter of
+ * this node's cluster.  If so, describes this node in `out`, but leaves out->data_dir empty. */
 bool node_is_displaced(const struct node *node, const struct occupant *occupant,
                        struct survivor *out);
-/* Records that `survivor`, which is this node or another, has the data of an earlier cluster.  The
- * status lists it for at most ten seconds, unless the call is repeated. */
+/* Records that the node `survivor` holds the data of an earlier cluster.  It may be this node or
+ * another one.  This node's status lists the survivor for at most ten seconds after the latest
+ * call. */
 void node_note_survivor(struct node *node, const struct survivor *survivor);
 
 /* What this node knows about the cluster.  A request gets it by setting op->cluster. */
@@ -427,16 +450,19 @@ struct node_cluster {
 };
 /* Returns the raft address of another node, member or not, or NULL if that node is unknown. */
 const char *node_address(const struct node *node, raft_id id);
-/* Tells the node that the member `id` was found at a new address, by other means than a message of
- * that member.  The transport checks the member's identity when it connects there. */
+/* Tells the node that the member `id` has been found at the new address `raft_addr`.  The address
+ * does not come from a Raft message of that member, so the transport checks the member's identity
+ * when it connects there. */
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
-/* Tells the node that another member lists the node `id`.  If this node does not know `id` as a
- * member, it makes contact, because `id` may have joined meanwhile and may now be the leader. */
+/* Tells the node that the node `id` appears in another member's list of members.  If this node does
+ * not know `id` as a member, it contacts `id`, which may have joined recently and may now be the
+ * leader. */
 void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr);
 
 const struct identity *node_identity(const struct node *node);
 
-/* Pass this to verifier_init (verify.h), so that it checks that a node could load the state. */
+/* Pass this to verifier_init (verify.h) to make the verifier also check that a node could load the
+ * state. */
 extern const struct state_checks node_state_checks;
 
 #endif

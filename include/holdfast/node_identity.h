@@ -25,18 +25,21 @@ raft_id id_of_address(const char *raft_addr);
  * `ids` does not matter. */
 uint64_t cluster_id_of(const raft_id *ids, uint32_t n);
 
-/* A lineage says which cluster's data a cluster descends from, and when it took over.  `holdfast
- * recover` and `holdfast restore` create a cluster with the same `origin` as the old one, and a
- * later `founded_ms`.  So a node can tell that a newer copy has replaced its cluster. */
+/* A lineage identifies the original source of a cluster's data, and the time when the cluster
+ * inherited that data.  `holdfast recover` and `holdfast restore` create a cluster with the same
+ * `origin` as the old cluster, but a later `founded_ms`.  So a node can tell that a newer copy has
+ * replaced its cluster. */
 struct lineage {
-    uint64_t origin; /* The id of the original cluster, which began without data. */
+    /* The id of the first cluster in this line of descent, the one that started empty. */
+    uint64_t origin;
     /* The wall-clock time of the recovery or restore, or 0 for the original cluster. */
     uint64_t founded_ms;
 };
 enum { LINEAGE_TEXT_MAX = 40 };
 
-/* Returns the lineage of a cluster that is founded now, from data of the cluster `old` that was
- * last written at `written_ms`.  The result supersedes `old` even if the clock is behind. */
+/* Returns the lineage of a new cluster that is restored or recovered from the data of the cluster
+ * `old`.  `written_ms` is when that data was last written.  The result supersedes `old` even if the
+ * wall clock, `now_ms`, is behind. */
 struct lineage lineage_next(struct lineage old, uint64_t written_ms, uint64_t now_ms);
 bool lineage_supersedes(struct lineage newer, struct lineage older);
 /* Formats a lineage as it appears in files and messages: "57d3a6d5f0c0a1b2/1798430400000". */

@@ -1,9 +1,10 @@
 /* obstacle.h - an *obstacle* is a reason why a node cannot serve clients, such as an unknown leader
  * or a stalled disk.
  *
- * A node can serve exactly if it has no obstacle. src/node/health/serving.c has the only list of
- * them, and node_status.obstacles has those that apply now. /readyz, /health, gRPC's health
- * service, the metrics and the report to systemd all derive their answers from that field. */
+ * A node can serve if and only if it has no obstacle.  All obstacles are defined in
+ * src/node/health/serving.c, and node_status.obstacles holds the ones that apply now.  /readyz,
+ * /health, gRPC's health service, the metrics and the report to systemd all derive their answers
+ * from that field. */
 #ifndef HOLDFAST_OBSTACLE_H
 #define HOLDFAST_OBSTACLE_H
 
@@ -26,16 +27,18 @@ struct obstacle {
     /* The error with which the node refuses requests for this reason, or OK if it lets them
      * wait. */
     enum err refusal;
-    /* The name of etcd's matching readiness check, or NULL. /readyz/NAME then fails, and
-     * /readyz?exclude=NAME ignores this problem. */
+    /* The name of etcd's readiness check that corresponds to this problem, or NULL.  The problem
+     * makes /readyz/NAME fail, and /readyz?exclude=NAME ignores the problem. */
     const char *etcd_check;
-    /* The name of etcd's matching alarm, or NULL. /health?exclude=NAME ignores this problem. */
+    /* The name of the etcd alarm that corresponds to this problem, or NULL.  A client can pass the
+     * name in /health?exclude=NAME to have the problem ignored. */
     const char *etcd_alarm;
-    /* True if the node only waits for other members, so that a restart would not help.
-     * /health?serializable ignores such a problem, because etcd's users restart a node when that
-     * request fails. */
+    /* True if the node is merely waiting for other members, so a restart would not help.
+     * /health?serializable ignores such a problem, because etcd's users restart a node whenever
+     * that health check fails. */
     bool is_waiting;
-    /* True if the node is configured never to serve, as a witness is. That is not a fault. */
+    /* True if the node is configured never to serve clients, as with a witness.  This condition is
+     * not a fault. */
     bool is_permanent;
 };
 
@@ -51,8 +54,8 @@ static inline bool obstacles_allow_serving(const struct obstacles *obstacles)
     return obstacles->n == 0;
 }
 
-/* Returns the first reason that is a real fault, or NULL if there is none. A witness never serves
- * clients, but that alone is not a fault. */
+/* Returns the first obstacle to serving clients that is a real fault, or NULL if there is none.  A
+ * permanent obstacle, such as being a witness, is not a fault. */
 static inline const struct obstacle *obstacles_first_fault(const struct obstacles *obstacles)
 {
     for (uint32_t i = 0; i < obstacles->n; i++)

@@ -74,10 +74,11 @@ enum op_type {
     /* Completes immediately. It only serves to fill in the request's `status`, `cluster` and
      * `stats`. */
     OP_STATUS,
-    OP_INFO,         /* (info) Gets the members' health and progress from the leader. */
-    OP_CHANGE,       /* (change) Changes the members, or transfers leadership. */
-    OP_BACKUP_OPEN,  /* (backup_open) Creates a snapshot of everything applied so far. */
-    OP_BACKUP_READ,  /* (backup_read) Reads a range of bytes from that snapshot. */
+    OP_INFO,        /* (info) Gets the members' health and progress from the leader. */
+    OP_CHANGE,      /* (change) Changes the cluster's membership, or transfers leadership. */
+    OP_BACKUP_OPEN, /* (backup_open) Creates a snapshot of everything applied so far. */
+    /* (backup_read) Reads a range of bytes from the snapshot that OP_BACKUP_OPEN has created. */
+    OP_BACKUP_READ,
     OP_BACKUP_CLOSE, /* (backup_close) Releases the snapshot, and completes immediately. */
     OP_DEFRAG,       /* (defrag) Replaces this node's files by copies without free pages. */
 };
@@ -87,8 +88,9 @@ enum op_type {
 struct write_op {
     /* The submitter sets the following fields. */
 
-    /* The encoded command. The node adds the client's identity to the command's header. An encoder
-     * returns NULL for input that is too large, so a NULL command fails with ERR_TOO_LARGE. */
+    /* The encoded command.  The node adds the client's identity to the command's header.  If this
+     * is NULL, the write fails with ERR_TOO_LARGE, because the encoders return NULL for input that
+     * is too large. */
     struct blob *command;
     /* The tracing context that a follower passes to the leader with the command. It is empty, or
      * has FORWARD_TRACE_SIZE bytes. */
@@ -97,8 +99,8 @@ struct write_op {
     /* If true, a follower does not forward the write to the leader, but fails it with
      * ERR_NO_LEADER. */
     bool local_only;
-    /* True if the write releases what a failed request has acquired, such as a lock. A node that is
-     * shutting down still accepts such writes. */
+    /* True if the write releases something, such as a lock, that a failed request had acquired.  A
+     * node accepts cleanup writes even while it is shutting down. */
     bool is_cleanup;
 
     /* The node returns its result in the following fields. */
@@ -133,16 +135,17 @@ struct write_op {
     /* On the leader, the bytes of disk space that the write is expected to need. */
     uint64_t charge;
     bool is_admitted; /* True while the leader has reserved `charge` bytes for this write. */
-    /* The error that the leader returns if it finds no disk space for the write. This is
-     * ERR_NO_SPACE, or ERR_KEYS_FULL if only the result for the write's idempotency key did not
-     * fit. */
+    /* The error that the leader returns if it finds no disk space for the write.  It is normally
+     * ERR_NO_SPACE.  It is ERR_KEYS_FULL if the write itself would fit, but the result that must be
+     * stored under its idempotency key would not. */
     enum err space_err;
     bool is_revert;
-    /* The class of cost with which the write will be proposed. It begins as NOT_EXPENSIVE, and
-     * changes if applying the write turns out to need more. */
+    /* The cost class with which the write will be proposed.  It begins as NOT_EXPENSIVE.  If
+     * applying the write reads or returns too much for that class, the write is proposed again in
+     * an expensive class. */
     enum write_cost cost;
-    /* The limit on queued expensive writes against which this write is counted, or NULL if the
-     * write is not counted. */
+    /* While an expensive write is queued, its size counts against this budget.  NULL if the write
+     * does not count against a budget. */
     struct budget *budget;
     /* The progress of a read-only transaction, which may take several iterations of the event
      * loop. */
@@ -151,12 +154,12 @@ struct write_op {
      * applied the first copy. */
     bool resent;
     struct command_result stored;
-    /* Holds the results of the most common write, which has one result and returns no value. That
+    /* Most writes have a single result and return no value.  That result is stored here, which
      * saves an allocation. */
     struct kv_result stored_one;
 };
 
-/* A keepalive travels to the leader as a command. So the node uses the request's `write` member as
+/* A keepalive request.  It is forwarded to the leader as a command, so the node uses op->write as
  * well as this struct. */
 struct keepalive_op {
     /* The submitter sets the following fields. */
@@ -175,18 +178,20 @@ enum consistency {
     /* Like a linearizable read, but the leader skips the round of heartbeats while it holds a
      * leader lease.  That relies on the clocks' rates (thesis 6.4.1). */
     CONSISTENCY_LEASE,
-    /* Reads this node's state without asking the leader. After a restart, that state may even be
-     * older than what the node has served before. */
+    /* Reads this node's state without asking the leader.  After a restart, the result may even be
+     * older than results that this node returned before the restart. */
     CONSISTENCY_STALE,
-    /* Reads this node's state without asking the leader. After a restart, though, the read is
-     * linearizable until the node has caught up with what it has served before. */
+    /* Reads this node's state without asking the leader.  After a restart, that state may be older
+     * than what the node has served before.  Until the node has caught up again, the read is
+     * therefore done as a linearizable read. */
     CONSISTENCY_SERIALIZABLE,
     /* The read is linearizable while a leader is known. Without a leader, it is treated as
      * CONSISTENCY_SERIALIZABLE instead of failing. */
     CONSISTENCY_AVAILABLE,
 };
 
-/* What a request does once src/node/requests/reads.c has finished waiting for a recent state. */
+/* The stage of a request that waits for this node's state to be recent enough.  It says what
+ * src/node/requests/reads.c does with the request once the wait is over. */
 enum read_stage {
     READ_STATE,
     /* The read is too large to do at once, so it proceeds in parts, over several iterations of the
@@ -198,28 +203,29 @@ enum read_stage {
     /* The request, which may be of any type, has not started yet. It first waits until this node
      * has applied everything that was committed when it arrived. */
     READ_ADMISSION,
-    /* This node's state has denied the request a permission, but may be out of date. The request
-     * waits until this node has caught up, and is then checked again. */
+    /* The permission check has failed against this node's state, which may be out of date.  The
+     * request waits until this node has caught up, and is then checked again. */
     READ_AUTH_RECHECK,
 };
 
-/* Selects the state that a request reads. Every request has this struct, because a request of any
- * type may have to wait for a recent state as a read does. */
+/* Selects the state that a request reads.  Every request has this struct, because even a request
+ * that is not a read may have to wait until the node's state is up to date. */
 struct read_point {
     /* The submitter sets the following fields. */
     enum consistency consistency;
     uint64_t min_revision; /* If not 0, the read waits until the store has this revision. */
-    /* If not 0, the read waits until the old versions that a compaction at this revision has
-     * dropped are deleted from this node's file. The node starts that deletion at once. */
+    /* If not 0, the revision of a compaction.  The read then waits until this node has deleted the
+     * compacted versions from its file.  The node starts that deletion at once. */
     uint64_t min_swept;
-    /* A stale read fails with ERR_TOO_STALE if the state may be older than this. UINT64_MAX accepts
-     * any age. */
+    /* A read that accepts stale data fails with ERR_TOO_STALE if the node's state may be more than
+     * this many milliseconds out of date.  UINT64_MAX accepts any age. */
     uint64_t max_stale_ms;
-    /* OP_GET and OP_LIST wait for this revision, and read the keys as they were at it. 0 selects
-     * the latest revision. */
+    /* OP_GET and OP_LIST wait until this revision exists, and read the keys as of that revision.  0
+     * selects the latest revision. */
     uint64_t revision;
-    /* If `revision` is 0, OP_GET and OP_LIST read at this point in the past. OP_RESOLVE converts it
-     * to a revision. An age such as "15m" counts back from this node's clock. */
+    /* The point in the past at which OP_GET and OP_LIST read if `revision` is 0.  OP_RESOLVE
+     * converts this point to a revision.  An age such as "15m" counts back from this node's
+     * clock. */
     struct when at;
     /* OP_GET and OP_LIST also see the first `sub` changes of the revision after `revision`. That
      * shows the state in the middle of a transaction. */
@@ -229,10 +235,10 @@ struct read_point {
      * revision for a while. */
     bool resumed;
 
-    /* The node returns its result in the following fields. A request that does not read leaves them
+    /* The node returns the result of a read in the following fields.  Other requests leave them
      * unchanged. */
 
-    /* The state that was read is at most this old. 0 for a linearizable read. */
+    /* An upper bound on how stale the returned data is.  It is 0 for a linearizable read. */
     uint64_t staleness_ms;
     /* The revision that OP_GET or OP_LIST has read. After ERR_COMPACTED, this is the oldest
      * revision that can still be read. After ERR_OUT_OF_RANGE, which means that `at` named a future
@@ -245,10 +251,11 @@ struct read_point {
     /* The remaining fields are private to the node. */
     enum read_stage stage;
     raft_index index; /* The read index: the read waits until this log entry is applied. */
-    /* The fixed point in the history at which OP_GET or OP_LIST reads. Its revision is 0 until the
-     * read begins. */
+    /* The position in the history as of which OP_GET or OP_LIST reads.  It is fixed when the read
+     * begins, and its revision is 0 until then. */
     struct kv_position view;
-    /* READ_AUTH_RECHECK shortens the request's deadline, and keeps the original here. */
+    /* The request's original deadline, saved while the stage READ_AUTH_RECHECK uses a shorter
+     * one. */
     uint64_t saved_deadline_ms;
     /* If not 0, an OP_GET needs disk pages that are being read in the background. It tries again
      * when the state store's counter `pages_fetched` has reached this value. */
@@ -257,27 +264,27 @@ struct read_point {
 };
 
 struct get_op {
-    struct slice key;       /* The submitter sets only this field. */
+    /* The key to read.  This is the only input; the node sets the other fields. */
+    struct slice key;
     struct kv_item item;    /* The key's value and metadata. item.key is left empty. */
     struct key_lease lease; /* Describes the lease that the key is bound to, if any. */
     struct blob *buffer;    /* Owns the bytes of item.value. Private to the node. */
 };
 
-/* The node always returns a full page, unless the range of keys ends first. It takes as many
- * iterations of the event loop as it needs for that. */
+/* The node always returns a full page, unless the range of keys ends first.  Filling the page may
+ * take several iterations of the event loop. */
 struct list_op {
     struct list_query query; /* The submitter sets only this field. */
     /* The keys that were found. If page.more is true, op_next_page prepares the request for the
      * next page. */
     struct list_result page;
-    /* The result has one lease here for each item of `page`. NULL if none of the items has a
-     * lease. */
+    /* An array with one lease for each item of `page`, or NULL if none of the items has a lease. */
     struct key_lease *leases;
     struct blob *after; /* Owns the bytes of query.after for op_next_page. Private to the node. */
 };
 
-/* To request a later page of the history, set the request's `read.revision` to the revision that
- * the first page has reported. For the first page it is 0. */
+/* For the first page of the history, set the request's `read.revision` to 0.  For each later page,
+ * set it to the revision that the first page reported. */
 struct history_op {
     struct history_query query; /* The submitter sets the query. */
     struct history_result page; /* The node returns the changes here. */
@@ -292,8 +299,8 @@ struct resolve_op {
 struct auth_list_op {
     /* The submitter sets `own` and `user`. */
     bool own; /* If true, the result has only the caller's own token, if any, and its roles. */
-    /* A request with `own` and CREDENTIAL_NODE has no token of its own. It gets the token with this
-     * name instead. */
+    /* If `own` is set and the caller is the node itself (CREDENTIAL_NODE), the caller has no token.
+     * The result then has the token with this name instead. */
     struct slice user;
 
     struct auth_list *list; /* The node returns the roles and tokens here. */
@@ -304,8 +311,8 @@ struct lease_entry {
     uint64_t n_keys;
 };
 
-/* Each page of the lease's keys shows the latest state, so keys may appear or disappear between two
- * pages. */
+/* A request for one lease and a page of its keys.  Each page is read from the latest state, so keys
+ * may appear or disappear between two pages. */
 struct lease_get_op {
     /* The submitter sets `id` and `after`. */
     uint64_t id;
@@ -321,11 +328,11 @@ struct lease_get_op {
     struct list_result keys;
 };
 
-/* Lists leases, except those that were created implicitly for one key with a time to live. Submit
+/* Lists leases, except those that were created implicitly for one key with a time to live.  Submit
  * the same request again to get the next page.
  *
- * A client that may not read all keys sees only some leases: those that it has created, and those
- * that have keys, all of which it may read. */
+ * A client without read access to all keys sees only two kinds of leases: those that it has
+ * created, and nonempty leases whose keys it may all read. */
 struct lease_list_op {
     /* The submitter sets `after` and `limit`. */
 
@@ -369,8 +376,8 @@ struct watch_cursor {
      * seconds. */
     bool needs_leader;
 
-    /* The first revision whose changes may come with their previous versions. The submitter leaves
-     * this at 0, and the node sets it in the first request. */
+    /* With `previous`, only changes from this revision on come with the version that they replaced.
+     * The submitter leaves this at 0, and the node sets it during the watch's first request. */
     uint64_t previous_from;
 };
 
@@ -399,8 +406,8 @@ struct info_op {
 enum change_stage {
     /* The request waits to be started by the leader, or to be forwarded to the leader. */
     CHANGE_WAITING,
-    /* The leader checks that enough members are alive. Since `asked_ms`, it has waited for them to
-     * store the log entry `index`. */
+    /* The leader is checking that enough members are alive, by waiting for them to store the log
+     * entry `index`.  The wait began at `asked_ms`. */
     CHANGE_ASKING,
     /* The leader waits until the configuration in the log entry `index` is applied. */
     CHANGE_PROPOSED,
@@ -415,7 +422,7 @@ enum change_stage {
  * transfer of leadership (MEMBER_LEAD) completes when the new leader is known. */
 struct change_op {
     const struct member_change *request;
-    /* The node returns the configuration after the change here. */
+    /* The result: the cluster's configuration after the change. */
     struct configuration *configuration;
 
     /* The remaining fields are private to the node. */
@@ -446,7 +453,8 @@ struct backup_open_op {
 struct backup_read_op {
     /* The submitter sets `id`, `offset` and `size`. */
     uint64_t id, offset;
-    /* At most SNAPSHOT_CHUNK_MAX. The range must not go beyond the end of the backup. */
+    /* The number of bytes to read, at most SNAPSHOT_CHUNK_MAX.  The read must not go beyond the end
+     * of the backup. */
     size_t size;
 
     struct blob *bytes; /* The node returns the requested bytes here. */
@@ -491,8 +499,8 @@ struct op {
     /* Permissions that the request requires in addition to those that its type implies. */
     struct auth_need need;
     struct read_point read;
-    /* When the request completes, the node describes itself in these structs (node.h). Each pointer
-     * may be NULL. */
+    /* When the request completes, the node fills these structs (node.h) with its status, its view
+     * of the cluster and its statistics.  Each pointer may be NULL. */
     struct node_status *status;
     struct node_cluster *cluster;
     struct node_stats *stats;
@@ -506,8 +514,8 @@ struct op {
     enum err err; /* ERR_CORRUPT and ERR_IO mean that the node could not read its state. */
     /* Says whether a write, a keepalive or a membership change took effect. */
     enum outcome outcome;
-    /* True if the request failed with ERR_NO_LEADER because of `at_leader`. The leader's address is
-     * then in `status`. */
+    /* True if the request failed with ERR_NO_LEADER because the submitter set `at_leader` and
+     * another node is the leader.  The leader's address is then in `status`. */
     bool elsewhere;
     /* After ERR_FORBIDDEN, this names the missing permission. After other errors, it is a message
      * for the client, or NULL. */
@@ -579,14 +587,15 @@ struct op {
 /* Frees everything that the request owns, and zeroes its union. Shared fields such as `type` and
  * `done` keep their values. */
 void op_clear(struct op *op);
-/* Frees only the request's result. node_submit does this too, so call it only to release the memory
- * early, when the next submission will not follow soon. */
+/* Frees only the request's result.  The next node_submit of this request would free it anyway.  So
+ * call this only to release the memory early, if the request will not be submitted again soon. */
 void op_clear_result(struct op *op);
 /* Turns a completed OP_LIST or OP_LEASE_GET into the request for its next page, and frees the
  * current page. Call only if the page has `more` set. An OP_LIST continues at the same revision. */
 void op_next_page(struct op *op);
-/* Makes an OP_GET or OP_LIST read at the fixed point `view` in the history, as the continuation of
- * an earlier request. The position comes from that request, or from a struct kv_result. */
+/* Makes an OP_GET or OP_LIST continue an earlier request, by reading the keys as they were at the
+ * position `view` in the history.  The caller takes `view` from the earlier request, or from a
+ * struct kv_result. */
 static inline void op_read_at(struct op *op, struct kv_position view)
 {
     op->read.revision = view.revision - 1;

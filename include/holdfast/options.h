@@ -42,7 +42,8 @@ struct options {
     char http_listen[OPTION_LIST_MAX];
     char raft_listen[ADDRESS_MAX + 1];
     struct address_list peers;
-    /* The raft addresses of members of an existing cluster, which this node asks to admit it. */
+    /* The raft addresses of members of an existing cluster.  This node asks those members to let it
+     * join. */
     struct address_list join;
     struct discover_source discover; /* The DNS name under which the nodes find each other. */
     /* With --discover, how many nodes create a new cluster together.  With 0, the node only joins
@@ -117,15 +118,16 @@ struct options {
     uint64_t stop_timeout_ms;
     /* The URL of the OpenTelemetry collector that receives traces. */
     char trace_url[OPTION_PATH_MAX];
-    /* Of a million requests that arrive without a trace, how many start a new trace. */
+    /* How many in a million requests start a new trace, among those that arrive without a trace
+     * context. */
     uint64_t trace_per_million;
     uint64_t degraded_after_ms;
     uint64_t slow_ms; /* Requests that take at least this long are logged.  With 0, none are. */
-    /* The memory that the node sizes its buffers for.  With 0, the node detects how much is
-     * available. */
+    /* The amount of memory that the node assumes when it sizes its buffers.  If it is 0, the node
+     * detects how much memory is available. */
     uint64_t memory_bytes;
-    /* The most client connections.  With 0, the limit is derived from the memory and the file
-     * descriptors. */
+    /* The maximum number of client connections.  With 0, the node derives it from the available
+     * memory and file descriptors. */
     uint64_t connections_max;
     uint64_t request_size_max;
     uint64_t http_threads;

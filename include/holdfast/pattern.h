@@ -13,17 +13,17 @@ enum {
     PATTERN_BOUNDS_SIZE = 2 * PATTERN_SIZE_MAX + 1,
 };
 
-/* A pattern that is compiled into a nondeterministic automaton.  State N means that the pattern's
- * first N literal bytes have matched, so `last_state` means that the whole pattern has.  A set of
- * states is a bitmap of `words` 64-bit words. */
+/* A key pattern, compiled into a nondeterministic automaton.  In state N, the first N literal bytes
+ * of the pattern have matched.  In `last_state`, the whole pattern has matched.  A set of states is
+ * a bitmap of `words` 64-bit words. */
 struct pattern {
     size_t words, last_state;
-    /* The states that are followed by a star, and so remain active when a byte of the key is read.
-     * stays[1] applies if that byte is `/`, and has only the states before a `**`.  stays[0]
-     * applies to all other bytes. */
+    /* The states that stay active when a byte of the key is read, because a star follows them in
+     * the pattern.  stays[1] is used if the byte is `/`, and has only the states followed by `**`.
+     * stays[0] is used for all other bytes. */
     uint64_t stays[2][PATTERN_WORDS_MAX];
-    /* One set of states for each byte value.  Bit N is set if the byte is the pattern's Nth
-     * literal, and so leads from state N - 1 to state N. */
+    /* A bitmap of states for each of the 256 byte values.  Bit N is set if the pattern's Nth
+     * literal is that byte.  Reading the byte then leads from state N - 1 to state N. */
     uint64_t enters[256 * PATTERN_WORDS_MAX];
 };
 

@@ -44,8 +44,8 @@ struct link_status {
     /* The bytes queued for the peer on the bulk connection that have not been passed to the kernel
      * yet. */
     uint64_t backlog_bytes;
-    /* True if a large message from the peer is arriving: an incomplete part of it was read within
-     * the last second. */
+    /* True if a large message from the peer is still arriving, and some of its bytes were read
+     * within the last second. */
     bool receiving;
     /* For how long large messages have failed to reach the peer, or 0 if they arrive. */
     uint64_t blocked_ms;
@@ -71,8 +71,8 @@ struct network_ops {
     void (*set_peer)(struct network *, raft_id id, const char *address);
     /* Removes a peer, and drops the frames queued for it.  Does nothing if the id is unknown. */
     void (*forget_peer)(struct network *, raft_id id);
-    /* Describes the connections to a peer in `out`, which the caller must have zeroed.  This
-     * pointer is NULL in a network that has no connections or queues to report on. */
+    /* Describes the connections to a peer in `out`, which the caller must have zeroed.  `status` is
+     * NULL in a network that has no connections or queues to report on. */
     void (*status)(struct network *, raft_id id, struct link_status *out);
 };
 
@@ -83,7 +83,7 @@ struct network {
 /* The node's answer to the network when the network delivers a peer's messages (on_body). */
 enum verdict {
     VERDICT_ACCEPTED,
-    VERDICT_LATER, /* The node has ignored the messages for now.  The sender will try again. */
+    VERDICT_LATER, /* The node has ignored the peer's messages for now.  The peer will try again. */
     /* The node does not accept this sender.  The reason is passed to the sender's on_refused
      * callback. */
     VERDICT_REFUSED,
@@ -112,26 +112,27 @@ struct network_events {
     /* Reports that the connection to `peer` failed, or that its queue overflowed.  Frames sent
      * earlier may or may not have arrived. */
     void (*on_unreachable)(void *arg, raft_id peer, enum lane lane);
-    /* Returns a frame that was queued for `peer` but certainly never sent, so the node may safely
-     * send it elsewhere.  This callback may be NULL. */
+    /* Hands back a frame that was queued for `peer` but certainly never sent, so the node may
+     * safely send it elsewhere.  This callback may be NULL. */
     void (*on_unsent)(void *arg, raft_id peer, struct slice frame);
     /* Reports that `peer` refused this node's connection, for the reason `why`.  The frames queued
      * for the peer then go to on_unsent. */
     void (*on_refused)(void *arg, raft_id peer, const char *why);
-    /* Fills in the facts by which this process is ranked against a copy of itself.  Returns false
-     * if the data directory's secret key is not on disk yet. */
+    /* Fills *out with the facts that decide which process must stop if two run on copies of this
+     * node's data directory.  Returns false if the directory's secret key is not on disk yet. */
     bool (*get_standing)(void *arg, struct standing *out);
-    /* Reports that another process runs on a copy of this node's data directory, and has the better
-     * right to continue (src/peer/claim.h).  `peer` is the member that delivered the proof.  The
-     * node must stop taking part in the cluster. */
+    /* Reports that another process runs on a copy of this node's data directory, and that the other
+     * process is the one that may continue (src/peer/claim.h).  `peer` is the member that delivered
+     * the proof of this.  This node must stop taking part in the cluster. */
     void (*on_outranked)(void *arg, raft_id peer);
     void *arg;
 };
 
 enum { REFUSAL_MAX = 1024 };
-/* A refusal's text begins with one of these words if the refused node must recognize the reason.
- * "replaced" means that its data directory is not the one that the cluster's configuration records.
- * "duplicate" means that another process runs on a copy of its data directory. */
+/* A refused node must be able to recognize two of the reasons.  For these, the text of the refusal
+ * begins with a fixed word.  "replaced" means that the node's data directory is not the one that
+ * the cluster's configuration records.  "duplicate" means that another process runs on a copy of
+ * the node's data directory. */
 #define REFUSAL_REPLACED "replaced"
 #define REFUSAL_DUPLICATE "duplicate"
 
@@ -162,7 +163,8 @@ struct transport_config {
     /* The limit for a TCP connect.  It applies to each IP address of a peer separately. */
     uint32_t connect_timeout_ms;
     uint32_t response_timeout_ms; /* A connection that makes no progress for this long is closed. */
-    uint32_t connections_max; /* The most incoming connections.  0 selects the default of 256. */
+    /* The limit on incoming connections.  0 selects the default of 256. */
+    uint32_t connections_max;
     /* The TLS settings for all connections, or NULL for plain TCP.  The caller keeps ownership. */
     struct tls *tls;
 };

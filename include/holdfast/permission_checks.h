@@ -14,9 +14,9 @@ struct auth_span {
     const struct auth_permission *first, *last;
 };
 
-/* Everything that the roles of one identity allow together.  An identity may have 1,024
- * permissions, and each operation of a request must be checked.  So the permissions are sorted and
- * merged into key ranges once, and each check is a binary search.  A zeroed struct allows
+/* The combined permissions of all roles of one identity.  An identity may have 1,024 permissions,
+ * and each operation of a request must be checked against them.  To make each check a binary
+ * search, the permissions are sorted and merged into key ranges in advance.  A zeroed struct allows
  * nothing. */
 struct auth_rights {
     uint32_t areas;
@@ -40,10 +40,9 @@ bool auth_allows_prefix(const struct auth_rights *rights, enum auth_access acces
  * means that the range has no end.  Several permissions may cover the range together. */
 bool auth_allows_range(const struct auth_rights *rights, enum auth_access access,
                        struct slice lower, struct slice upper);
-/* Returns true if `access` is allowed on `key`, and then also reports how far the allowed keys
- * continue: all keys in [key, *end) are allowed.  An empty *end means that they continue without
- * end.  *end points into the roles of `rights` or into `buf`.  `key` may itself be stored in
- * `buf`. */
+/* Returns true if `access` is allowed on `key`.  In that case, also sets `*end` so that access is
+ * allowed on all keys in [key, *end).  An empty `*end` means that this range has no upper bound.
+ * `*end` points into the roles of `rights` or into `buf`.  `key` may itself be stored in `buf`. */
 bool auth_allows_from(const struct auth_rights *rights, enum auth_access access, struct slice key,
                       unsigned char buf[KEY_SIZE_MAX + 1], struct slice *end);
 /* Narrows the key range [*lower, *upper) to its first contiguous part that is readable, or to its

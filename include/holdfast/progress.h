@@ -11,7 +11,8 @@
 struct task_progress {
     /* What the task counts, as a singular noun such as "key", or PROGRESS_BYTES. */
     const char *unit;
-    /* The units that are finished, and all units.  `total` is 0 if it is not known. */
+    /* How many units are finished, and how many there are in all.  `total` is 0 if it is not
+     * known. */
     uint64_t done, total;
     /* The task has finished `timed` units in `elapsed_ms`, which gives its rate.  `timed` is less
      * than `done` if the task was resumed, because the earlier work was not timed. */

@@ -55,9 +55,10 @@ enum {
     /* A witness (a voter that stores no log) saves the commit index from heartbeats at most once in
      * this interval. */
     RAFT_MARK_SAVE_MS = 60 * 1000,
-    /* The most configurations that the core keeps after the latest one known to be committed.
-     * Older ones can be dropped: a leader appends a configuration only after the previous one is
-     * committed, so a log truncation can erase only the newest. */
+    /* The core keeps at most this many configurations after the latest one that it knows to be
+     * committed.  Beyond that limit it drops the oldest.  This is safe because a leader appends a
+     * configuration only after the previous one is committed, so a log truncation can erase only
+     * the newest. */
     RAFT_CONFIGS_MAX = 64,
 };
 
@@ -82,7 +83,7 @@ enum raft_status {
      * changes also get this result during a leadership transfer. */
     RAFT_NOT_LEADER,
     RAFT_BUSY,    /* A limit is reached.  The same event may succeed later. */
-    RAFT_INVALID, /* No correct caller or peer produces this event, so it was ignored. */
+    RAFT_INVALID, /* The event was ignored, because only a faulty caller or peer can produce it. */
 };
 
 enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
@@ -183,8 +184,9 @@ enum raft_msg_type {
 /* A message between servers.  It contains no pointers, so it can be copied freely. */
 struct raft_msg {
     enum raft_msg_type type;
-    /* A server also sends messages to itself, to learn when its own writes are durable.  The caller
-     * feeds such a message back as RAFT_RECV once the write `after` is durable. */
+    /* `to` can equal `from`: a server sends messages to itself to learn when its own disk writes
+     * are durable.  The caller passes such a message back to the core as a RAFT_RECV event, once
+     * the disk write with the number `after` is durable. */
     raft_id from, to;
     raft_term term;
     /* The id of the sender's data directory.  On receipt, the caller copies it from the envelope
@@ -204,8 +206,9 @@ struct raft_msg {
             bool pre, transfer;
         } vote;
         struct {
-            /* The reply to a pre-vote has the requested term if it is granted, and the voter's own
-             * term if it is refused. */
+            /* `pre` marks the reply to a pre-vote.  If the pre-vote is granted, the message's term
+             * is the one that the candidate asked for.  If it is refused, the term is the voter's
+             * own. */
             bool pre, granted;
             /* The id of the candidate's data directory, copied from the request. */
             raft_incarnation candidate;
@@ -213,8 +216,9 @@ struct raft_msg {
              * records this flag in the first configuration. */
             bool witness;
         } vote_reply;
-        /* Names the entries prev+1 .. prev+n.  The caller reads them from the log, and may split
-         * them over several messages. */
+        /* An AppendEntries message.  It names the entries prev+1 .. prev+n, but does not contain
+         * them.  The caller reads the entries from the log, and may split them over several
+         * messages. */
         struct {
             raft_index prev;
             raft_term prev_term;
@@ -239,18 +243,18 @@ struct raft_msg {
         struct {
             raft_index commit;
             raft_term commit_term;
-            /* A sequence number that the reply echoes.  The leader's process never reuses one for a
-             * later round of heartbeats. */
+            /* The number of this round of heartbeats, which the reply echoes.  The leader's process
+             * never reuses a number. */
             uint64_t round;
             /* Echoes the newest `ping` from this follower's heartbeat replies, or is 0.  The
              * follower uses the echo to measure how stale its data is. */
             uint64_t pong;
-            /* `commit` covers every entry that was committed at least this long before the follower
-             * sent the ping that `pong` echoes. */
+            /* Take the time at which the follower sent the ping that `pong` echoes, and subtract
+             * `behind_ms`.  `commit` covers every entry that was committed by then. */
             uint32_t behind_ms;
             /* `fewer_copies` is true while the leader commits entries with the help of a witness, a
-             * voter without a log.  `bypassed` is true if the witness stands in for the
-             * receiver. */
+             * voter without a log.  `bypassed` is true if those commits count the witness's
+             * acknowledgement in place of the acknowledgement of this heartbeat's receiver. */
             bool fewer_copies, bypassed;
         } heartbeat;
         struct {
@@ -268,7 +272,8 @@ struct raft_msg {
             raft_term base_term;
         } snapshot;
         struct {
-            /* The entry that the witness must acknowledge.  Its term is the message's `term`. */
+            /* The log index up to which the witness must acknowledge.  The entry at this index has
+             * the message's `term`. */
             raft_index index;
         } mark;
     };
@@ -296,7 +301,7 @@ enum raft_event_type {
     /* Changes the configuration (paper §6, thesis 4.3).
      *
      * The result is RAFT_BUSY if another change is under way, if no entry of this term is committed
-     * yet (known bug B29 in docs/internals/TESTING.md), or if a future voter has not replied to
+     * yet (pitfall B29 in docs/internals/TESTING.md), or if a future voter has not replied to
      * this leader yet.  The result is RAFT_INVALID if there is no voter, an id occurs twice, old
      * and new members together are too many, or nothing would change.
      *
@@ -318,23 +323,23 @@ enum raft_event_type {
     RAFT_EVENT_TYPES
 };
 
-/* Measured latencies, from which the core derives its timeouts.  The first two are times within
- * which a majority of the voters stays, so one slow member does not raise them. */
+/* Measured latencies, from which the core derives its timeouts.  `round_trip_ms` and `write_ms` are
+ * upper bounds for the fastest majority of the voters, so one slow member does not raise them. */
 struct raft_latency {
     uint32_t round_trip_ms; /* The network round trip from this server to a voter. */
     /* The time that a voter needs to make a write durable.  An unfinished write counts with the
      * time that it has taken so far. */
     uint32_t write_ms;
-    /* How long the leader may fall silent because it waits for its disk to read a page.  On the
-     * leader, this is the longest such time of any member. */
+    /* How long the leader may be silent while it waits for a page from its disk.  On the leader
+     * itself, this is the longest time for which any member may be silent for that reason. */
     uint32_t pause_ms;
 };
 
 struct raft_event {
     enum raft_event_type type;
     raft_msec now; /* The current time.  It must not be earlier than that of the previous event. */
-    /* If this event makes the server the first leader of a new cluster, the first configuration
-     * gets at least this cluster version. */
+    /* The minimum cluster version for a new cluster's first configuration.  It is used only if this
+     * event makes the server that cluster's first leader. */
     uint16_t first_version;
     union {
         struct {
@@ -343,7 +348,8 @@ struct raft_event {
             const struct raft_entry *entries;
         } recv;
         struct {
-            /* Either 1 to RAFT_BATCH_MAX times RAFT_DATA, or a single RAFT_NOOP. */
+            /* The kinds of the `n` new entries: either 1 to RAFT_BATCH_MAX entries of RAFT_DATA, or
+             * a single RAFT_NOOP. */
             const enum raft_kind *kinds;
             uint32_t n;
         } propose;
@@ -398,31 +404,33 @@ enum {
      * together with RAFT_SAVE_BASE, because the snapshot already includes those entries. */
     RAFT_COMMITTED = 1 << 3,
     RAFT_NEW_ROLE = 1 << 4, /* The role, the leader or the term has changed. */
-    /* Accompanies RAFT_SAVE_ENTRIES if the core made a configuration entry: store raft_members()
-     * as one entry of the current term.  This happens on RAFT_CHANGE, and again when the joint
-     * configuration is committed and C_new follows. */
+    /* The core has created a configuration entry, so the caller must store raft_members() as one
+     * entry of the current term.  RAFT_SAVE_ENTRIES is set along with this bit.  The core creates
+     * the entry on RAFT_CHANGE, and creates another one for C_new once the joint configuration is
+     * committed. */
     RAFT_SAVE_MEMBERS = 1 << 5,
     /* The core has accepted a snapshot (RAFT_INSTALLED).  Erase the log up to and including
-     * `save.base`.  Unless `save.keep` is set, erase the later entries too.  The update's ticket
-     * covers only this change of the log, since the snapshot is durable already. */
+     * `save.base`.  Unless `save.keep` is set, erase the later entries too.  The snapshot is
+     * already durable, so the disk write for this update's `ticket` consists only of this change to
+     * the log. */
     RAFT_SAVE_BASE = 1 << 6,
     /* The configuration in use has changed.  raft_members() returns the new one. */
     RAFT_NEW_MEMBERS = 1 << 7,
-    /* A leader's message contradicts an entry that is committed on this server, so one of the
-     * two servers has lost data.  The message was ignored, and `contradiction` has the
+    /* The leader's message contradicts an entry that is committed on this server, so either the
+     * leader or this server has lost data.  The message was ignored, and `contradiction` has the
      * details. */
     RAFT_CONTRADICTED = 1 << 9,
-    /* This server is a witness, which has no log: store raft_last_position() in place of
-     * entries. */
+    /* Store the index and term from raft_last_position() on disk.  Only a witness gets this action:
+     * it has no log, and stores that position instead of entries. */
     RAFT_SAVE_MARK = 1 << 10,
-    /* This server needs a snapshot, so fetch one from `leader`.  The bit is set again for each
-     * RAFT_SNAPSHOT message until the server has caught up. */
+    /* This server needs a snapshot, and the caller must fetch one from `leader`.  The bit is set
+     * again for each RAFT_SNAPSHOT message until the server has caught up. */
     RAFT_FETCH = 1 << 8,
 };
 
 struct raft_update {
-    /* The fields up to `deadline` describe the server's state, and are valid whatever raft_step
-     * returns. */
+    /* The fields from `term` to `deadline` describe the server's state.  They are valid even if
+     * raft_step returns an error. */
     raft_term term;
     /* `vote` is 0 if the server has not voted in this term.  `leader` is 0 if the leader is
      * unknown. */
@@ -432,8 +440,9 @@ struct raft_update {
     /* True if the leader commits entries with the help of a witness (a voter without a log), so
      * that new entries are on fewer disks than usual.  A follower learns this from heartbeats. */
     bool fewer_copies;
-    /* True if the leader commits entries with a witness in place of this follower.  The follower
-     * may lack those entries, and so be unable to win an election. */
+    /* True if the leader is committing entries with the acknowledgement of a witness instead of
+     * this follower's.  This follower may then lack committed entries, and so be unable to win an
+     * election. */
     bool bypassed;
     raft_msec deadline; /* The caller must deliver RAFT_TICK no later than this time. */
 
@@ -477,14 +486,15 @@ struct raft_boot {
     raft_index base_index; /* The last compacted entry, or 0.  The log begins after it. */
     raft_term base_term;
     raft_index last_index; /* Equals `base_index` if the log is empty. */
-    /* The index up to which the stored state has applied the log, which is therefore committed.  It
-     * must be at least `base_index`. */
+    /* The index of the last entry that was applied to the stored state.  The entries up to it are
+     * therefore known to be committed.  It must be at least `base_index`. */
     raft_index commit;
     /* True if the server has lost its applied state, and so does not know the members.  The server
      * then ignores all messages and never campaigns, until it installs a snapshot
      * (RAFT_INSTALLED). */
     bool stateless;
-    /* On a witness, which has no log, the last position that it stored for RAFT_SAVE_MARK. */
+    /* Only for a witness (a voter without a log): the log position that it last stored in response
+     * to RAFT_SAVE_MARK. */
     struct raft_position mark;
     /* Before the restart, the server may have promised a leader not to vote for others for up to
      * this long.  It waits that long before it votes again. */
@@ -497,14 +507,16 @@ struct raft_boot {
         raft_index index;
         struct raft_members members;
     } *configs;
-    uint32_t n_configs; /* The caller may pass only the newest RAFT_CONFIGS_MAX configurations. */
+    /* The length of `configs`.  The caller may omit all but the newest RAFT_CONFIGS_MAX
+     * configurations. */
+    uint32_t n_configs;
     /* The terms of the log's entries, in order.  Each run says that the entries from `first` up to
      * the start of the next run have this term. */
     const struct raft_run {
         raft_index first;
         raft_term term;
     } *runs;
-    uint32_t n_runs; /* There are no runs if the log is empty. */
+    uint32_t n_runs; /* The length of `runs`, which is 0 if the log is empty. */
 };
 
 struct raft_config {
@@ -520,8 +532,8 @@ struct raft_config {
     /* The most unacknowledged appends to one follower, up to RAFT_INFLIGHT_MAX. */
     uint32_t max_inflight;
     bool witness;
-    /* These enable PreVote (thesis 9.6), and make a leader step down if no majority answers (thesis
-     * 6.2).  Only tests turn them off. */
+    /* `pre_vote` enables PreVote (thesis 9.6).  `check_quorum` makes a leader step down if no
+     * majority answers (thesis 6.2).  Only tests turn them off. */
     bool pre_vote, check_quorum;
     uint64_t seed; /* Any number.  It seeds the random election timeouts. */
     /* An optional callback that reports the core's decisions, for logs and tests.  `what` is a
@@ -554,18 +566,18 @@ enum raft_trace {
     RAFT_TRACE_PROBE,
     /* A leadership transfer has progressed: v = { target, enum raft_transfer_stage }. */
     RAFT_TRACE_TRANSFER,
-    /* The log has more than RAFT_RUNS_MAX terms, so the core has forgotten the oldest: v = { last
-     * forgotten index }. */
+    /* The log has more than RAFT_RUNS_MAX distinct terms, so the core has forgotten the entries of
+     * the oldest term: v = { last forgotten index }. */
     RAFT_TRACE_TERMS_DROPPED,
-    /* Another configuration is in use: v = { its log index, number of members, number of voters, 1
-     * if joint }. */
+    /* The core has switched to a different configuration: v = { its log index, number of members,
+     * number of voters, 1 if joint }. */
     RAFT_TRACE_MEMBERS,
     /* A follower needs a snapshot: v = { follower, the leader's last compacted index }. */
     RAFT_TRACE_SNAPSHOT,
     /* The log was compacted: v = { previous last compacted index, new last compacted index }. */
     RAFT_TRACE_COMPACTED,
-    /* A snapshot was installed: v = { its last index, its last term, 1 if later entries were kept
-     * }. */
+    /* A snapshot was installed: v = { last index, last term, 1 if the log entries after the
+     * snapshot were kept }. */
     RAFT_TRACE_INSTALLED,
     RAFT_TRACES
 };
@@ -607,7 +619,9 @@ enum raft_status raft_step(struct raft *r, const struct raft_event *event,
 struct raft_progress {
     raft_id id;
     bool voter, witness;
-    bool probing; /* True while the leader searches for the point where the two logs match. */
+    /* True while the leader searches for the last entry at which the member's log matches its
+     * own. */
+    bool probing;
     /* True if the member waits for a snapshot, because the entries that it needs are compacted. */
     bool snapshot;
     raft_index match, next;
@@ -615,9 +629,11 @@ struct raft_progress {
     raft_msec last_contact;
 };
 
-/* Returns the configuration in use.  Sets `*index` to the log index of its entry, and `*committed`
- * to whether that entry is committed.  Either pointer may be NULL.  The index is 0 for
- * raft_boot.members, and the snapshot's last index for a configuration from a snapshot. */
+/* Returns the configuration in use.  Sets `*index` to the log index of the configuration's entry,
+ * and `*committed` to whether that entry is committed.  Either pointer may be NULL.
+ *
+ * The index is 0 if the configuration came from raft_boot.members.  If it came from a snapshot, the
+ * index is the snapshot's last index. */
 const struct raft_members *raft_members(const struct raft *r, raft_index *index, bool *committed);
 
 /* Fills in one element of `out` for each member, in the order of the configuration, and returns
@@ -625,9 +641,10 @@ const struct raft_members *raft_members(const struct raft *r, raft_index *index,
  * `id`, `voter` and `witness` are set, and the rest is zero. */
 uint32_t raft_progress(const struct raft *r, struct raft_progress *out);
 
-/* Returns the latest time since which a majority of the voters has answered this leader.  A joint
- * configuration needs both majorities.  If the leader is a voter, it counts as having answered at
- * `now`.  Returns 0 if this server is not the leader, or no majority has answered yet. */
+/* Returns the latest time T such that a majority of the voters has answered this leader at T or
+ * later.  A joint configuration needs both majorities.  If the leader is a voter, it counts as
+ * having answered at `now`.  Returns 0 if this server is not the leader, or no majority has
+ * answered yet. */
 raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
 
 /* Returns when the leader's lease ends, or 0 if this server has no lease.  Until that time no other
@@ -635,8 +652,8 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
  * until the next raft_step. */
 raft_msec raft_lease(const struct raft *r);
 
-/* Tells how stale this server's knowledge is: `*commit` is set to an index that covers every entry
- * committed before the returned time.  Returns 0 if no such time is known.
+/* Reports how fresh this server's commit index is.  Returns a time, and sets `*commit` to an index
+ * at or above every entry that was committed before that time.  Returns 0 if no such time is known.
  *
  * The time is derived from when this server sent a message that was later answered.  Arrival times
  * are never used, because a message may have waited in a socket while the process was paused. */

@@ -1,7 +1,7 @@
 /* random.h - reads the kernel's source of random numbers.
  *
- * src/raft, src/statemachine and src/node must not call this function.  Their callers pass them
- * a random seed, so that tests can replay a run exactly. */
+ * The code in src/raft, src/statemachine and src/node must not call random_bytes.  It gets a random
+ * seed from its caller instead, so that tests can replay a run exactly. */
 #ifndef HOLDFAST_RANDOM_H
 #define HOLDFAST_RANDOM_H
 

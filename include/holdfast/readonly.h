@@ -26,9 +26,9 @@ MUST_CHECK enum err readonly_open(const char *path, enum readonly_env which, str
 /* Ends any open read, and frees `readonly`, which may be NULL. */
 void readonly_close(struct readonly *readonly);
 
-/* Begins a read, which sees one consistent state until readonly_end.  Meanwhile a running node
- * cannot reuse the pages that it frees.  So keep each read short, and continue a long scan in a new
- * one. */
+/* Begins a read transaction, which sees one consistent state until readonly_end.  While the
+ * transaction is open, a node running on the same directory cannot reuse freed pages.  So keep each
+ * transaction short, and split a long scan into several. */
 MUST_CHECK enum err readonly_begin(struct readonly *readonly);
 void readonly_end(struct readonly *readonly);
 
@@ -77,14 +77,14 @@ MUST_CHECK enum err readonly_items(struct readonly *readonly, enum state_table t
                                    struct slice first, bool exclusive, readonly_item_fn *fn,
                                    void *arg);
 /* Returns the state as a store that a state machine can read but not write.  Call this again after
- * each readonly_begin.  It always returns the same store, and sets *transaction to LMDB's
- * transaction id, which changes whenever the contents do. */
+ * each readonly_begin, to bind the store to the new read; the returned pointer stays the same.
+ * Sets *transaction to LMDB's transaction id, which changes whenever the contents do. */
 struct state_store *readonly_store(struct readonly *readonly, uint64_t *transaction);
-/* Checks the structure of every page of the log.  It begins and ends a read of its own, so none may
- * be open. */
+/* Checks the structure of every page of the log.  The function uses its own read transaction, so do
+ * not call it between readonly_begin and readonly_end. */
 MUST_CHECK enum err readonly_check_pages(struct readonly *readonly);
-/* Runs `verifier` on the whole state.  It begins and ends a read of its own, so none may be
- * open. */
+/* Runs `verifier` on the whole state.  It opens its own read transaction, so do not call it between
+ * readonly_begin and readonly_end. */
 MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *verifier);
 
 struct readonly_stats {

@@ -43,7 +43,8 @@ enum err auth_edit_token(struct auth_token *token, const struct auth_edit *edit)
 bool auth_has_role(const struct auth_token *token, struct slice role);
 
 /* Turns a GRANT_RANGE permission into a GRANT_PREFIX one if its range covers exactly one prefix.
- * Granting and revoking compare permissions field by field, so the same keys must have one form. */
+ * Granting and revoking compare permissions field by field, so two permissions for the same keys
+ * must be represented in the same way. */
 void auth_simplify(struct auth_permission *permission);
 
 #endif

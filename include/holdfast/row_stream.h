@@ -18,8 +18,8 @@
 enum {
     ROW_STREAM_TABLES = 10,
     ROW_STREAM_KEY_MAX = KEY_SIZE_MAX + 32,
-    /* The trailer pads a stream to a multiple of this size.  etcd's API appends a SHA-256 to a
-     * backup, and etcdctl finds that hash by the remainder of the file size. */
+    /* The trailer pads a stream to a multiple of this size.  A backup sent through etcd's API has a
+     * SHA-256 appended, and etcdctl detects that hash from the file size modulo 512. */
     ROW_STREAM_ALIGNMENT = 512,
     ROW_HEADER_SIZE = 6,
 };
@@ -29,14 +29,14 @@ struct stream_row {
     struct slice key, value;
 };
 
-/* The decoder calls a stream_row_fn for each row.  If either kind of callback returns an error, the
- * encoder or decoder stops and returns that error. */
+/* The decoder calls a stream_row_fn for each row.  If a stream_row_fn or a stream_piece_fn returns
+ * an error, decoding or encoding stops with that error. */
 typedef enum err stream_row_fn(void *arg, const struct stream_row *row);
 /* The encoder calls a stream_piece_fn with the bytes of the header, of each block and of the
  * trailer.  `first` is the first row of a block, and NULL for the header and the trailer. */
 typedef enum err stream_piece_fn(void *arg, struct slice piece, const struct stream_row *first);
 
-/* The progress through a stream, which both the encoder and the decoder keep. */
+/* The position in a stream.  The encoder and the decoder each have one. */
 struct row_stream {
     /* The byte offset of the current piece (header, block or trailer) in the stream, and the seed
      * for that piece's checksum. */
@@ -59,8 +59,8 @@ bool row_stream_next(struct slice *rows, struct stream_row *row);
 /* To start an encoder, zero it, set `emit` and `arg`, and call row_encoder_begin.  The bytes that
  * `emit` receives stay valid until the next row is added.
  *
- * To encode a single block of an earlier stream again, set stream.seed to that block's seed instead
- * of calling row_encoder_begin. */
+ * An encoder can also reproduce one block of a stream that was encoded earlier.  For that, skip
+ * row_encoder_begin, and set `stream.seed` to the checksum seed of that block. */
 struct row_encoder {
     stream_piece_fn *emit;
     void *arg;
@@ -75,17 +75,18 @@ MUST_CHECK enum err row_encoder_end_block(struct row_encoder *encoder);
 MUST_CHECK enum err row_encoder_end(struct row_encoder *encoder, uint64_t digest);
 
 /* To start a decoder, zero it, and set `take` and `arg`.  `take` receives a row only after the
- * checksum of the row's block has been verified.  If one call of row_decoder_feed has a whole
- * block, its rows point into the caller's bytes, without a copy. */
+ * checksum of the row's block has been verified.  If a whole block is passed to one call of
+ * row_decoder_feed, the block's rows point directly into the caller's buffer. */
 struct row_decoder {
     stream_row_fn *take;
     void *arg;
     struct row_stream stream;
-    /* `version` and `space` come from the stream's header, and `digest` from its trailer. */
+    /* The stream's header supplies `version`, and `space`, the bytes of disk space that the rows
+     * need.  The trailer supplies `digest`. */
     uint64_t version, space, digest;
     bool ended;
-    /* After ERR_CORRUPT, the end of a sentence about the stream, such as "is cut off at byte 4096,
-     * ...". */
+    /* After ERR_CORRUPT, describes the damage.  The text lacks a subject, which the caller adds:
+     * for example, "is cut off at byte 4096, ...". */
     char fault[160];
 
     /* The decoder keeps the previous row's key here, to check that the keys ascend. */

@@ -1,5 +1,5 @@
-/* server.h - `holdfast server`, and the computation of a new cluster's members, which `holdfast
- * restore` shares with it. */
+/* server.h - the `holdfast server` command.  Also declares the function that computes a new
+ * cluster's initial members, because `holdfast restore` needs it too. */
 #ifndef HOLDFAST_SERVER_H
 #define HOLDFAST_SERVER_H
 

@@ -1,8 +1,8 @@
 /* set_aside.h - keeps a copy of a node's own data when a snapshot is about to replace it.
  *
  * A leader normally has every committed entry, so its snapshot includes all that a follower has
- * acknowledged.  That fails if members have lost data.  The follower may then have the only copy
- * of some writes, which must not be deleted. */
+ * acknowledged.  But if other members have lost data, the follower may have the only copy of some
+ * writes.  The snapshot must not destroy that copy. */
 #ifndef HOLDFAST_SET_ASIDE_H
 #define HOLDFAST_SET_ASIDE_H
 
@@ -20,16 +20,19 @@ struct set_aside {
     struct raft_position after; /* Only the log entries after this position are kept. */
 };
 
-/* Data that was set aside is in subfolders of the data directory.  Each subfolder has the layout of
- * a data directory itself, so that the offline tools can read it. */
+/* A node "sets aside" its data, which means that it keeps a copy, in a subfolder of the data
+ * directory.  Each subfolder is laid out like a data directory, so that the offline tools can read
+ * it. */
 #define SET_ASIDE_ENTRIES_DIRECTORY "set-aside.log"
 enum { SET_ASIDE_STATES_MAX = 8 };
-/* Returns the name of the folder for a state that was set aside: "set-aside" for slot 0,
- * "set-aside.2" for slot 1, and so on.  `slot` must be below SET_ASIDE_STATES_MAX. */
+/* Returns the name of a folder in which an old state is kept after a snapshot has replaced it:
+ * "set-aside" for slot 0, "set-aside.2" for slot 1, and so on.  `slot` must be below
+ * SET_ASIDE_STATES_MAX. */
 const char *set_aside_folder(unsigned slot);
-/* Returns how many states have been set aside in the data directory `path`. */
+/* Returns the number of old states that were kept in the data directory `path` when snapshots
+ * replaced them. */
 unsigned set_aside_states(const char *path);
-/* Returns true if the data directory `path` contains SET_ASIDE_ENTRIES_DIRECTORY. */
+/* Returns true if log entries have been set aside in the data directory `path`. */
 bool set_aside_has_entries(const char *path);
 
 #endif

@@ -16,9 +16,9 @@ enum shortage {
     SHORTAGE_MAP, /* The data has reached the size of LMDB's memory map. */
 };
 
-/* Returns the shortage that caused the errno value `code`.  `path` is the file that could not be
- * created, or NULL if the failed call was not creating a file.  Call this before removing any
- * files, because removing them frees inodes and so hides that cause. */
+/* Returns which resource has run out, given the errno value `code`.  `path` is the file that could
+ * not be created, or NULL if the failed call was not creating a file.  Call this before removing
+ * any files, because removing them would hide a lack of inodes. */
 enum shortage shortage_of(int code, const char *path);
 const char *shortage_cause(enum shortage shortage);
 const char *shortage_advice(enum shortage shortage);

@@ -16,13 +16,13 @@ struct snapshot_file {
     size_t map_bytes;
 };
 
-/* Verifies and opens a backup, or the data.mdb of a state.  No process may be writing the file, so
- * use readonly_verify for a running node.  Fails with ERR_NOT_FOUND, ERR_CORRUPT or ERR_IO, and
- * verifier->fault then says why. */
+/* Verifies and opens a backup file, or a state's data.mdb.  No process may be writing to the file;
+ * to verify the state of a running node, use readonly_verify instead.  Fails with ERR_NOT_FOUND,
+ * ERR_CORRUPT or ERR_IO, and `verifier->fault` then says why. */
 MUST_CHECK enum err snapshot_file_open(const char *path, struct verifier *verifier,
                                        struct snapshot_file *file);
-/* Returns true if the file no longer has the checksum with which it was verified.  The file is
- * mapped and not copied, so check this after reading from it. */
+/* Returns true if the file's checksum has changed since the file was verified.  The file is mapped,
+ * so another process can change it while we read.  Call this after reading. */
 bool snapshot_file_has_changed(const struct snapshot_file *file);
 /* Closes the file.  Call this even if snapshot_file_open has failed. */
 void snapshot_file_close(struct snapshot_file *file);

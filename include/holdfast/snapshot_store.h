@@ -1,14 +1,18 @@
-/* snapshot_store.h - turns the state into a stream of rows, and such a stream into a new state.
+/* snapshot_store.h - turns the state into a stream of rows (a snapshot), and a received snapshot
+ * into a new state.
  *
- * To send a snapshot, submit SNAPSHOT_COPY.  It fixes the current state as a stream, which can
- * be read at any offset until it is dropped.  At most SNAPSHOT_FILES_MAX outgoing snapshots
- * exist at a time, and none outlives the process.
+ * To send a snapshot, submit SNAPSHOT_COPY.  It captures the current state as a stream, which can
+ * be read at any offset until it is dropped.  At most SNAPSHOT_FILES_MAX outgoing snapshots exist
+ * at a time, and none outlives the process.
  *
  * To receive a snapshot, submit SNAPSHOT_BEGIN, a SNAPSHOT_WRITE for each chunk, and
  * SNAPSHOT_VERIFY.  Then call state_store_ops.install.  There is only one incoming snapshot at a
- * time, in the folder `snapshot.incoming`.  Beginning the same snapshot again resumes its
- * transfer, even after a restart.  Once the log job with the `meta` row `install` is submitted,
- * do not submit BEGIN or ABORT until the installation is complete. */
+ * time, in the folder `snapshot.incoming`.  Beginning the same snapshot again resumes its transfer,
+ * even after a restart.
+ *
+ * A pending installation is recorded in the row `install` of the log's `meta` table.  After
+ * submitting the log job that writes this row, do not submit SNAPSHOT_BEGIN or SNAPSHOT_ABORT until
+ * the installation is complete. */
 #ifndef HOLDFAST_SNAPSHOT_STORE_H
 #define HOLDFAST_SNAPSHOT_STORE_H
 
@@ -32,18 +36,19 @@ enum snapshot_job_type {
     SNAPSHOT_COPY,
     /* Reads up to `size` bytes at `offset` of the outgoing snapshot `file` into `bytes`. */
     SNAPSHOT_READ,
-    /* Writes the outgoing snapshot `file` to a temporary file, if the disk has space, so that it no
-     * longer pins pages of the state.  Submit this at most once successfully, and only if
-     * SNAPSHOT_COPY has set `streamed`. */
+    /* Writes the outgoing snapshot `file` to a temporary file, if the disk has space.  The snapshot
+     * then no longer keeps LMDB from reusing the state's freed pages.  Submit this job only if
+     * SNAPSHOT_COPY has set `streamed`, and not again after it has succeeded. */
     SNAPSHOT_SPOOL,
     SNAPSHOT_DROP, /* Frees the outgoing snapshot `file`. */
     /* Begins to receive the snapshot that `info` describes, and drops any other incoming snapshot.
-     * Sets `offset` to the number of its bytes that were received earlier, which may be all of
-     * them. */
+     * Sets `offset` to the position at which the transfer resumes: the number of bytes of this
+     * snapshot that were already received.  That may be the whole snapshot. */
     SNAPSHOT_BEGIN,
     /* Appends `bytes` to the incoming snapshot.  Fails with ERR_OUT_OF_RANGE if `offset` is not the
-     * end of the last write, or if the bytes go beyond info.size; BEGIN then tells where to resume.
-     * After ERR_CORRUPT, ERR_NO_SPACE or ERR_IO, the snapshot has been dropped. */
+     * end of the last write, or if the bytes go beyond info.size.  A new SNAPSHOT_BEGIN then
+     * reports where to resume.  After ERR_CORRUPT, ERR_NO_SPACE or ERR_IO, the snapshot has been
+     * dropped. */
     SNAPSHOT_WRITE,
     /* Checks that the incoming snapshot is complete and as announced, and prepares it for
      * installation.  If the check fails, the snapshot is dropped. */
@@ -52,10 +57,11 @@ enum snapshot_job_type {
     /* Verifies the whole state file, slowly.  Fails with ERR_CORRUPT if the state is damaged.
      * Submitting any other job cancels the scrub, which then fails with ERR_OVERLOADED. */
     SNAPSHOT_SCRUB,
-    SNAPSHOT_END_SCRUB, /* Cancels a running scrub, as every job does, and does nothing else. */
-    /* Defragments the state: a packed copy of it becomes the verified incoming snapshot, in place
-     * of any other.  The copy gets `size` spare bytes allocated.  Sets `info`.  Do not write to the
-     * state until the copy is installed. */
+    /* Only cancels a running scrub.  Any other job cancels it too, as a side effect. */
+    SNAPSHOT_END_SCRUB,
+    /* Defragments the state: makes a packed copy of it, with `size` spare bytes allocated, and sets
+     * `info`.  The copy takes the place of any incoming snapshot, and counts as verified.  Do not
+     * write to the state until the copy is installed. */
     SNAPSHOT_REWRITE,
 };
 
@@ -75,22 +81,23 @@ struct snapshot_job {
      * None of these errors ends the process. */
     enum err err;
     enum shortage shortage; /* If `err` is ERR_NO_SPACE, this says which resource ran out. */
-    /* An option of SNAPSHOT_BEGIN, for a disk that cannot hold both the snapshot and the current
-     * state.  If true, the store removes the state and ends the process.  The next start treats the
-     * state as damaged, and so fetches a snapshot. */
+    /* An option of SNAPSHOT_BEGIN.  If it is true, and the snapshot fits on the disk only without
+     * the current state, the store removes the state and ends the process.  The next start treats
+     * the state as damaged, and so fetches a snapshot. */
     bool may_discard_state;
-    /* An option of SNAPSHOT_BEGIN: the installation will keep the old state in a folder.  The job
-     * fails with ERR_LOCKED if SET_ASIDE_STATES_MAX such folders exist already. */
+    /* An option of SNAPSHOT_BEGIN.  If true, installing the snapshot moves the old state to a
+     * `set-aside` folder instead of deleting it.  The job fails with ERR_LOCKED if
+     * SET_ASIDE_STATES_MAX such folders exist already. */
     bool sets_state_aside;
     /* SNAPSHOT_COPY sets this if the snapshot is read directly from the state's file.  LMDB then
      * cannot reuse any page that the state frees, until SNAPSHOT_SPOOL or SNAPSHOT_DROP. */
     bool streamed;
-    /* The state machine's checks of the rows, for COPY, BEGIN, VERIFY and REWRITE.  If NULL, rows
-     * may have any contents. */
+    /* The state machine's functions that validate rows.  SNAPSHOT_COPY, _BEGIN, _VERIFY and
+     * _REWRITE use them.  If NULL, rows may have any contents. */
     const struct state_checks *checks;
     void *user; /* The submitter may store any pointer here.  The store ignores it. */
-    /* The progress of a SNAPSHOT_REWRITE, which any thread may read.  The total is 0 until it is
-     * known. */
+    /* How far a SNAPSHOT_REWRITE job has got.  Any thread may read these counters.  `total_bytes`
+     * is 0 until the total is known. */
     atomic_uint_fast64_t done_bytes, total_bytes;
 };
 

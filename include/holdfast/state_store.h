@@ -28,8 +28,8 @@ enum state_table {
     /* The last three tables hold the history of the keys.  They may differ between nodes, because
      * each node deletes the compacted history at its own pace. */
     TABLE_DELETED, /* Maps each deleted key to the position of its tombstone. */
-    /* Has a row for some of the changes of a key, so that a search need not follow a long history
-     * change by change. */
+    /* Indexes some of each key's changes by key and position.  A read of an old revision uses this
+     * index to skip most of a long history. */
     TABLE_VERSIONS,
     /* Maps a position (a revision, and a number within it) to the change made there, with its
      * value.  New rows go to the end of this table. */
@@ -46,8 +46,8 @@ static inline bool state_table_is_replicated(enum state_table table)
  * the ids or positions that some tables add to it. */
 enum { STATE_KEY_MAX = KEY_SIZE_MAX + 32 };
 
-/* This is the largest row (key, value and checksum) of which two fit into an LMDB page of 4 KiB.
- * The store cuts a larger row into parts of at most one page. */
+/* The largest row size (key, value and checksum) at which two rows still fit into an LMDB page of 4
+ * KiB.  The store cuts a larger row into parts of at most one page. */
 enum { STATE_WHOLE_ROW_MAX = 2030 };
 
 struct state_change {
@@ -96,10 +96,10 @@ struct state_store_ops {
      * because an open read keeps LMDB from reusing freed pages. */
     enum err (*read_begin)(struct state_store *);
     void (*read_end)(struct state_store *);
-    /* A read returns each large row as a copy in the heap, and counts the copies in the store's
-     * `copies`.  This function frees the copies made since that counter had the given value, which
-     * invalidates their slices.  The rows that open cursors hold stay valid.  The pointer is NULL
-     * in a store that makes no copies. */
+    /* A read returns each large row as a copy on the heap, and counts these copies in the store's
+     * field `copies`.  This function frees the copies that were made since that field had the value
+     * of the argument `copies`, and so invalidates their slices.  Rows that open cursors hold stay
+     * valid.  `release` is NULL in a store that makes no copies. */
     void (*release)(struct state_store *, size_t copies);
     /* Looks up `key`.  Returns ERR_NOT_FOUND if the table does not have it. */
     enum err (*get)(struct state_store *, enum state_table, struct slice key, struct slice *value);
@@ -114,20 +114,22 @@ struct state_store_ops {
      * ERR_NOT_FOUND at the end of the table.  `value` may be NULL. */
     enum err (*step)(struct state_cursor *, bool backward, struct slice *found_key,
                      struct slice *value);
-    /* Counts rows faster than `step` does.  Moves the cursor forward by at most *steps rows, but
-     * only over keys below `bound`; an empty `bound` means no limit.  It may stop earlier, and sets
-     * *steps to the number of rows that it moved.  It verifies only the row where it stops, because
-     * damage in the others would not change their number.  This pointer may be NULL. */
+    /* Skips rows in order to count them, which is faster than calling `step` for each.  Moves the
+     * cursor forward by at most *steps rows, and only over keys below `bound`.  An empty `bound`
+     * means no limit.  The function may stop early, and sets *steps to the number of rows actually
+     * skipped.  It verifies only the row where it stops, because damage in the skipped rows would
+     * not change the count.  A store may leave this function pointer NULL. */
     enum err (*skip)(struct state_cursor *, struct slice bound, uint64_t *steps,
                      struct slice *found_key);
 
-    /* Replaces the whole state by the incoming snapshot that SNAPSHOT_VERIFY has accepted.  The
-     * log's `meta` row `install` must already be durable, with the snapshot's "<index> <term>", so
-     * that a start after a crash finishes the installation.
+    /* Replaces the whole state with the incoming snapshot, which a SNAPSHOT_VERIFY job must have
+     * accepted.  The caller must first store the snapshot's "<index> <term>" durably in the row
+     * `install` of the log's `meta` table, so that the node can finish the installation after a
+     * crash.
      *
      * A later `drain` calls `done`.  Until then, reads see the old state, and no job may be
-     * submitted.  A job that is already queued is written first.  If that job has to wait for
-     * space, it is dropped, and `drain` never returns it. */
+     * submitted.  A job that is already queued is written first.  But if that job would have to
+     * wait for disk space, it is dropped, and `drain` never returns it. */
     void (*install)(struct state_store *, state_installed_fn *done, void *arg);
 
     /* Allocates disk blocks in the background, until the store's `allocated_bytes` is at least
@@ -145,23 +147,23 @@ struct state_store {
     /* True if `damaged` is set only because this node removed its own state, to get disk space for
      * a snapshot. */
     bool discarded;
-    /* The number of large rows that the current read has copied to the heap, and that `release` has
-     * not freed. */
+    /* A read returns each large row as a copy on the heap.  This counts the current read's copies
+     * that the store's `release` function has not freed yet. */
     size_t copies;
     /* True if the state was too large to stay in the page cache when the last read began. */
     bool exceeds_memory;
     /* The total time that reads have waited for pages that were not in the page cache. */
     uint64_t waited_us;
-    /* Counts the extra work that long keys have caused.  Each time a read verifies a key's
-     * checksum, it adds the key's segments (of KEY_SEGMENT_SIZE bytes) beyond the first.  A caller
-     * cannot compute that itself, because a search for an absent key also verifies the two
-     * neighbouring keys. */
+    /* Counts the extra work that long keys have caused.  Keys are stored in segments of
+     * KEY_SEGMENT_SIZE bytes.  Whenever a read verifies a key's checksum, the counter grows by the
+     * key's number of segments minus one.  Callers cannot compute this count themselves, because a
+     * search for an absent key also verifies the two neighbouring keys. */
     uint64_t verified_segments;
 
-    /* While the caller sets `no_wait`, a get that needs a page from the disk may return
-     * ERR_OVERLOADED instead of waiting.  The store then reads the page in the background, and
-     * counts it in `pages_requested`.  Pages arrive in the order of the requests, and `drain`
-     * counts them in `pages_fetched`. */
+    /* While `no_wait` is true, a get that needs a page from the disk may return ERR_OVERLOADED
+     * instead of waiting.  The store then reads the page in the background, and increments
+     * `pages_requested`.  Pages arrive in the order of the requests, and the store's `drain`
+     * function counts the arrived pages in `pages_fetched`. */
     bool no_wait;
     uint64_t pages_requested, pages_fetched;
 };

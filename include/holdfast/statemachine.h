@@ -36,7 +36,9 @@ enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
 /* One unit of work that is spent on applying entries, or on deleting compacted versions, adds at
  * most about this many bytes to the write buffer. */
 enum { WORK_BUFFER_BYTES = 32 };
-enum { WORK_ROW_MIN = 8 }; /* Changing one row of a table costs at least this many units of work. */
+/* The minimum cost of changing one table row, in units of the work budget (WORK_PER_US units are a
+ * microsecond). */
+enum { WORK_ROW_MIN = 8 };
 
 /* Creates a state machine on top of `store`, which must outlive it.  Loads the parts of the state
  * that are kept in memory: counters, members, roles, tokens, leases, and the stored results of
@@ -73,11 +75,11 @@ raft_term statemachine_applied_term(const struct statemachine *sm);
 /* Returns true while the entry after statemachine_applied is partly applied. */
 bool statemachine_is_applying(const struct statemachine *sm);
 /* Returns the index of the last entry whose effect is visible to reads of keys.  This is normally
- * the applied index.  It is one higher while the next entry has nothing left to do but delete a
- * range of keys, or the keys of a lease: reads then leave out those keys, and need not wait. */
+ * the applied index.  It is one higher if the next entry is applied except for deleting a range of
+ * keys or the keys of a lease.  Reads then skip those keys instead of waiting for the deletion. */
 raft_index statemachine_readable(const struct statemachine *sm);
-/* Returns the latest revision that reads can see, which is the revision at the index
- * statemachine_readable.  An empty store has revision 1. */
+/* Returns the latest revision that reads can see.  This is the revision at the log index that
+ * statemachine_readable returns.  An empty store has revision 1. */
 uint64_t statemachine_revision(const struct statemachine *sm);
 /* Returns the revision at the applied index.  Watches (statemachine_changes) see changes up to this
  * revision, which may be one less than statemachine_revision. */
@@ -128,7 +130,8 @@ struct buffer_usage {
     /* LMDB stores a long key in segments of KEY_SEGMENT_SIZE bytes.  This counts the segments of
      * all buffered keys, except those that are appended to the end of TABLE_REVISIONS. */
     uint64_t segments;
-    /* How many pages a flush probably rewrites in all tables other than TABLE_REVISIONS. */
+    /* The estimated number of pages that flushing this buffer rewrites, in all tables except
+     * TABLE_REVISIONS. */
     uint64_t index_pages;
     /* How many pages of TABLE_REVISIONS a flush probably rewrites, mostly to delete compacted
      * versions. */
@@ -136,29 +139,28 @@ struct buffer_usage {
     /* The approximate size of the compacted versions that a flush of this buffer deletes. */
     uint64_t freed_bytes;
 };
-/* Estimates the bytes of the existing pages that a flush of `buffer` rewrites.  The estimate is
- * capped at the size that the tables have in `store`. */
+/* Estimates how many bytes of existing LMDB pages a flush of `buffer` will rewrite.  The estimate
+ * never exceeds the size of the tables in `store`. */
 uint64_t buffer_rewritten_bytes(const struct buffer_usage *buffer, const struct state_stats *store);
 void statemachine_buffer_usage(const struct statemachine *sm, struct buffer_usage *open,
                                struct buffer_usage *sealed);
-/* Returns the memory that all changes use which are not yet flushed to the state store. */
+/* Returns the memory used by the changes that have not been flushed to the state store yet. */
 size_t statemachine_unsaved_bytes(const struct statemachine *sm);
 /* Returns the index of the last applied entry whose changes are durable in the state store. */
 raft_index statemachine_durable(const struct statemachine *sm);
-/* Returns true if the state has changes that are not durable in the store.  Always returns false
- * after applying has failed, because such a state must not be flushed. */
+/* Returns true if the state has changes that are not durable in the store.  Once an entry has
+ * failed to apply, always returns false, because the state must then not be flushed. */
 bool statemachine_unsaved(const struct statemachine *sm);
 /* Returns true while a flush is in progress, from statemachine_seal until statemachine_flushed. */
 bool statemachine_sealed(const struct statemachine *sm);
-/* Returns true if the node should flush now, however small the write buffer is.  The reason is a
- * change that must soon be durable, such as enabling authentication, or that reads waste much time
- * on skipping buffered deletes. */
+/* Returns true if the node should flush now, however small the write buffer is.  There are two
+ * possible reasons.  Either a change must become durable soon, such as enabling authentication, or
+ * reads are wasting much time on skipping deleted keys in the buffer. */
 bool statemachine_urgent(const struct statemachine *sm);
 
-/* Begins a flush.  Makes the open write buffer read-only, and returns its rows as a job for the
- * state store.  Returns NULL if nothing has changed since the previous flush.  The state machine
- * owns the job.  Sets *applied to the applied index that the job makes durable.  The previous flush
- * must have completed. */
+/* Returns true if the node should flush now, however small the write buffer is.  Either the buffer
+ * holds a change that must soon be durable, such as enabling authentication, or reads are wasting
+ * much time on skipping buffered deletes. */
 struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied);
 /* Completes a flush after the store has made `job` durable, and frees the flushed rows. */
 void statemachine_flushed(struct statemachine *sm, struct state_job *job);
@@ -168,9 +170,10 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job);
 /* Returns the time at which a client last reported a verified backup, or 0 if none ever did. */
 uint64_t statemachine_last_backup_ms(const struct statemachine *sm);
 
-/* Bits for the security settings of the node that last flushed this state.  Backups include them,
- * so that a restored node can notice if it is started with weaker settings
- * (src/server/protections.c). They are not replicated, and not part of the digest. */
+/* These bits record the security settings of the node that last flushed this state.  Backups
+ * include the bits, so that a restored node can notice if it is started with weaker settings
+ * (src/server/protections.c).  The bits are not replicated, and are not part of the state's
+ * digest. */
 enum recorded_protection { PROTECTED_BY_AUTH = 1, PROTECTED_BY_PEER_TLS = 2 };
 uint64_t statemachine_protections(const struct statemachine *sm);
 /* Sets the bits of enum recorded_protection.  The next flush stores them, but this call alone does

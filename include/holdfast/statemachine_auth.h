@@ -1,11 +1,11 @@
-/* statemachine_auth.h - looks up roles and tokens in the replicated state, and checks
- * permissions.
+/* statemachine_auth.h - looks up roles and tokens in the replicated state, and checks permissions.
  *
  * A token is an identity with a list of roles.  A user of etcd's API is stored as a token too.
  *
- * Tokens expire by the *state's clock*, which is the latest time stamp of all entries applied
- * since the first role or token was created.  So every node authorizes an entry in the same way,
- * whatever its own clock says.  src/statemachine/auth/auth_store.c has the implementation. */
+ * A token's expiry is checked against the *state's clock*, not the node's own clock, so that all
+ * nodes authorize a log entry in the same way.  The state's clock is the latest time stamp in any
+ * entry that was applied since the first role or token was created.
+ * src/statemachine/auth/auth_store.c has the implementation. */
 #ifndef HOLDFAST_STATEMACHINE_AUTH_H
 #define HOLDFAST_STATEMACHINE_AUTH_H
 
@@ -18,8 +18,8 @@
 
 struct statemachine;
 
-/* Returns the replicated time by which tokens expire, in milliseconds since 1970.  Returns 0 if no
- * role or token was ever created. */
+/* Returns the replicated clock that decides when tokens expire, in milliseconds since 1970.
+ * Returns 0 if no role or token was ever created. */
 uint64_t statemachine_clock(const struct statemachine *sm);
 /* Returns the time at which the next token expires, or 0 if no token will expire. */
 uint64_t statemachine_next_expiry(const struct statemachine *sm);
@@ -45,9 +45,9 @@ const struct auth_token *statemachine_token(const struct statemachine *sm, uint6
 bool statemachine_has_identities(const struct statemachine *sm);
 /* Returns true if a client has switched authentication on, as with `etcdctl auth enable`. */
 bool statemachine_auth_enabled(const struct statemachine *sm);
-/* Returns true if the token named in `command` exists, has not expired, and has had no change of
- * password since the command was accepted.  For a command that names no token, returns true if the
- * command needs none.  Does not check permissions. */
+/* Returns true if the token that `command` names is still valid: it exists, it has not expired, and
+ * its password has not changed since the command was accepted.  If the command names no token,
+ * returns true only if no token is required.  Does not check permissions. */
 bool statemachine_admits(const struct statemachine *sm, const struct command *command);
 /* Returns true if the command's token is valid (statemachine_admits), and its roles allow every
  * operation of the command.  Reads no keys. */
@@ -59,8 +59,8 @@ struct auth_list {
     /* The caller sets this to list only the requester's own token, if any, and that token's
      * roles. */
     bool own;
-    /* With `own`, the caller may name a token here to list instead of the requester's.  Only a node
-     * (CREDENTIAL_NODE) may ask for this, never a client. */
+    /* If `own` is set, the caller may set this to the name of a token, which is then listed instead
+     * of the requester's token.  Only a node (CREDENTIAL_NODE) may do so, never a client. */
     struct slice user;
     uint32_t n_roles, n_tokens;
     /* The roles are sorted by name, and the tokens by id. */

@@ -25,12 +25,13 @@ uint64_t statemachine_compacted(const struct statemachine *sm);
 uint64_t statemachine_horizon(const struct statemachine *sm);
 /* Returns the approximate size of all changes after the compaction revision. */
 uint64_t statemachine_history_bytes(const struct statemachine *sm);
-/* Returns the approximate size of the changes that were compacted since this node last began to
- * delete compacted versions (statemachine_begin_sweep). */
+/* Returns the approximate size of the changes that are compacted, but whose deletion has not begun
+ * on this node.  These are the changes compacted since the last statemachine_begin_sweep. */
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
-/* Finds the latest revision at which a compaction would either keep at least `bytes` of changes, or
- * drop only revisions from before `time_ms`.  A `time_ms` of 0 disables the second rule.  Sets
- * *revision to statemachine_compacted if no later revision qualifies. */
+/* Finds the latest revision up to which the history may be compacted.  A revision qualifies if
+ * compacting there keeps at least `bytes` of changes.  It also qualifies if that drops only
+ * revisions from before `time_ms`, unless `time_ms` is 0.  If no revision after the current
+ * compaction revision qualifies, sets *revision to the current one (statemachine_compacted). */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
                                                  uint64_t time_ms, uint64_t *revision);
 /* Begins a sweep, which deletes the versions that no read of `revision` or later needs.  `revision`
@@ -42,8 +43,8 @@ bool statemachine_is_sweeping(const struct statemachine *sm);
 /* Continues to delete compacted versions, until none is left or the time budget `*work` is
  * spent. */
 MUST_CHECK enum err statemachine_sweep(struct statemachine *sm, uint64_t *work);
-/* Returns the revision up to which the compacted versions are completely deleted.  The deletes may
- * still be in the write buffer. */
+/* Returns the revision up to which the versions discarded by compaction have all been deleted.  The
+ * deletes may still be in the write buffer, and not yet on disk. */
 uint64_t statemachine_swept(const struct statemachine *sm);
 /* Like statemachine_swept, but counts only deletes that were flushed to the state store. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm);

@@ -14,8 +14,8 @@ struct statemachine;
  * keys or leases, and no lease may expire. */
 bool statemachine_is_importing(const struct statemachine *sm);
 /* Returns the oldest revision at which a new watch may begin.  This is normally the compaction
- * revision.  If an import from etcd has copied that revision, its deletes are unknown, so the
- * result is the next revision. */
+ * revision.  But if an import copied that revision from etcd without its history, the deletes made
+ * in it are unknown.  The function then returns the following revision. */
 uint64_t statemachine_oldest_changes(const struct statemachine *sm);
 
 #endif

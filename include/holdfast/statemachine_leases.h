@@ -1,12 +1,12 @@
 /* statemachine_leases.h - looks up the leases in the replicated state.
  *
  * A lease has a time to live, and the keys that are bound to it are deleted when it ends.  The
- * state machine stores the leases and their keys (src/statemachine/lease/lease_store.c), but
- * never expires a lease by itself.  The leader does that by its own clock, with a log entry
- * (src/node/requests/leases.c).
+ * state machine stores the leases and their keys (src/statemachine/lease/lease_store.c), but never
+ * expires a lease by itself.  The leader decides by its own clock when a lease has expired, and
+ * then proposes a log entry that ends it (src/node/requests/leases.c).
  *
- * The leader keeps its deadline for each lease here too, because the leases are indexed here.
- * Deadlines are not replicated, and no command's result depends on them. */
+ * The leader stores its deadline for each lease in the state machine, which already has an index of
+ * the leases.  Deadlines are not replicated, and no command's result depends on them. */
 #ifndef HOLDFAST_STATEMACHINE_LEASES_H
 #define HOLDFAST_STATEMACHINE_LEASES_H
 
@@ -31,7 +31,8 @@ struct statemachine;
 
 struct lease {
     struct lease_info info;
-    /* How many keys are bound to the lease, including the changes of a partly applied entry. */
+    /* The number of keys that are bound to the lease.  While a log entry is only partly applied,
+     * the number already includes the entry's changes so far. */
     uint64_t n_keys;
     uint64_t renewal, silent_since_ms;
 
@@ -51,30 +52,33 @@ struct key_lease {
     uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
     bool single;     /* True if the lease was created for this key alone, by a put with a TTL. */
 };
-/* Describes the lease `id` of a key, where 0 means that the key has no lease.  An old version of a
- * key may name a lease that has since ended.  The time to live is then LEASE_TTL_UNKNOWN_MS. */
+/* Describes the lease `id` to which a key is bound.  An `id` of 0 means that the key has no lease.
+ * An old version of a key may name a lease that has since ended.  The time to live is then
+ * LEASE_TTL_UNKNOWN_MS. */
 struct key_lease statemachine_key_lease(const struct statemachine *sm, uint64_t id);
 /* Returns the number of leases, and sets *keys to the number of keys that are bound to them. */
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);
 /* Returns the lease with the smallest id above `id`, or NULL if there is none. */
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id);
-/* Returns the lease clock: a replicated total of the milliseconds for which leaders have reported
- * being in office.  It tells a new leader how long a lease has certainly gone without a keepalive
- * (src/node/requests/leases.c). */
+/* Returns the lease clock, a replicated counter of milliseconds.  Each leader advances it by the
+ * time that it has spent as leader.  From this clock, a new leader learns how long a lease has
+ * certainly gone without a keepalive (src/node/requests/leases.c). */
 uint64_t statemachine_lease_clock(const struct statemachine *sm);
 /* Returns the shortest time to live among the leases that have had no keepalive in `term`, or
- * UINT64_MAX if there is no such lease.  The leader derives from this how often it must log a
- * COMMAND_LEASE_TIME, which measures for how long those leases have been without a keepalive.
+ * UINT64_MAX if there is no such lease.  The leader uses the result to decide how often to log a
+ * COMMAND_LEASE_TIME.  That command records how long those leases have gone without a keepalive.
  *
- * Returns 0 if such a command is needed soon, because leases from earlier terms, or thousands of
- * new leases, are still waiting for that measurement to start. */
+ * Returns 0 if the leader should log the command soon.  That is the case if the timing has not
+ * started yet for a lease from an earlier term, or for thousands of new leases. */
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term term);
 /* Returns the log index that identifies the current grant of `lease`.  A command that expires the
- * lease carries this index, and fails if the lease was granted again or touched in the meantime.
- * The result is never 0, because 0 in that command would disable the check. */
+ * lease carries this index, so that it fails if the lease was granted again or restarted by a
+ * KV_TOUCH in the meantime.  The result is never 0, because an index of 0 would disable that
+ * check. */
 raft_index lease_grant_index(const struct lease *lease);
-/* Returns the lease that the leader must check for expiry first, or NULL if there are no leases.
- * Leases whose deadline was set in an earlier term come first, and then the earliest `due_ms`. */
+/* Returns the next lease that the leader must check for expiry, or NULL if there are no leases.
+ * Leases whose deadline was set in an earlier term come first.  The others follow in order of
+ * `due_ms`. */
 struct lease *statemachine_first_due(const struct statemachine *sm);
 /* Sets the time at which the leader of `term` next checks `lease` for expiry. */
 void statemachine_lease_due(struct statemachine *sm, struct lease *lease, raft_term term,

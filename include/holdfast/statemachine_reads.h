@@ -1,17 +1,17 @@
 /* statemachine_reads.h - reads keys, ranges, changes and histories from the state machine.
  *
- * Each read names a *view* (kv.h): a position in the history, which sees all changes before it.
- * kv_view_at(R) is the state at revision R.  The data in a view never changes, so a long read
- * can pause and continue while later entries are applied.
+ * Each read names a *view* (kv.h), which is a position in the history.  The read sees all changes
+ * before that position.  kv_view_at(R) is the state at revision R.  The data in a view never
+ * changes, so a long read can pause and continue while later entries are applied.
  *
  * A view must not be later than kv_view_at(statemachine_revision).  A view in the middle of a
  * partly applied revision is valid only if an operation of that revision has returned it
  * (kv_result.view).
  *
- * These functions return ERR_COMPACTED only once this node has begun to delete the versions that
- * the view needs (statemachine_horizon).  That moment differs between nodes.  So the caller must
- * itself refuse a new read of a revision before statemachine_compacted, which is equal on all
- * nodes.
+ * Compacted versions are deleted some time after the compaction, at a different moment on each node
+ * (statemachine_horizon).  These functions return ERR_COMPACTED only once that deletion has begun.
+ * So that all nodes answer alike, the caller must itself refuse a new read of a revision before
+ * statemachine_compacted.
  *
  * The rules in statemachine.h about time budgets, errors and threads apply here too. */
 #ifndef HOLDFAST_STATEMACHINE_READS_H
@@ -29,13 +29,14 @@
 struct statemachine;
 
 /* All reads between these two calls share one read transaction of the state store, so LMDB need not
- * look up its tables again for each read.  Such pairs of calls may nest.  Do not call the store's
- * `drain` between them. */
+ * look up its tables again for each read.  Batches may be nested.  Do not call the store's `drain`
+ * during a batch. */
 void statemachine_begin_batch(struct statemachine *sm);
 void statemachine_end_batch(struct statemachine *sm);
 
-/* Asks the store to load, in the background, the pages with the keys that `entry` names.  Applying
- * the entry later then need not wait for the disk.  Stops when the budget `*work` is spent. */
+/* Asks the store to prefetch, in the background, the pages that hold the keys of the log entry
+ * `entry`, so that applying the entry later need not wait for the disk.  `*work` is a budget of
+ * processor time, and the function stops when it is spent. */
 void statemachine_prefetch(struct statemachine *sm, const struct record *entry, uint64_t *work);
 
 /* Looks up `key` as of `view`, a position in the history.  Returns ERR_KEY_NOT_FOUND if the key
@@ -87,8 +88,9 @@ struct list_query {
      * that existed at that revision.  This requires `keys_only`, and each item has only its `key`
      * set. */
     bool changed_only;
-    /* List only the keys that hold or wait for a lock: those named NAME/LEASE whose lease still
-     * exists (lock_key.h).  If this is set, `filter` is ignored. */
+    /* List only the keys of clients that hold or wait for a lock.  These keys have the form
+     * NAME/LEASE, where LEASE is the id of an existing lease (lock_key.h).  If this is set,
+     * `filter` is ignored. */
     bool locks_only;
     uint32_t limit; /* The most items to return, or 0 for no limit. */
     /* The most bytes of encoded items to return, or 0 for PAGE_BYTES_MAX.  The first item is
@@ -114,8 +116,9 @@ struct list_query list_query_of(const struct kv_op *op);
 struct list_result {
     struct kv_page items;
     uint64_t n; /* The number of items, or for a `count_only` query the number of keys. */
-    /* How many keys a `changed_only` query has passed over because they did not change.  This
-     * number differs between nodes, because they remove compacted deletes at different times. */
+    /* How many keys a `changed_only` query has skipped because they did not change.  This number
+     * can differ between nodes, because each node removes the tombstones of deleted keys at its own
+     * pace after a compaction. */
     uint64_t unchanged;
     /* True if the page is finished.  False if the work budget ran out first: then call
      * statemachine_list again with the same arguments. */
@@ -123,8 +126,9 @@ struct list_result {
     bool more; /* True if the page is complete and the range has further keys. */
     /* The key after which the list continues.  If `more` is set, this is the page's last key. */
     struct blob *last;
-    /* Used only by statemachine_list.  After the list has skipped a folder or a range that the
-     * client may not read, this is the key where the remaining range begins. */
+    /* Used only by statemachine_list.  A list may skip the keys of a folder (keys grouped by a
+     * delimiter), or a range that the client may not read.  After such a skip, this is the key at
+     * which the list resumes. */
     struct blob *bound;
 };
 /* Frees the memory that `result` holds, and zeroes it for reuse. */
@@ -136,14 +140,14 @@ MUST_CHECK enum err statemachine_list(struct statemachine *sm, struct kv_positio
                                       const struct list_query *query, struct list_result *result,
                                       uint64_t *work);
 
-/* Selects the changes that statemachine_changes returns, which are the events of a watch. */
+/* The query for statemachine_changes.  It selects the changes that a watch delivers as events. */
 struct changes_query {
     /* Only changes of keys from `lower` up to, but not including, `upper` are returned.  An empty
      * slice means no bound. */
     struct slice lower, upper;
-    /* Changes in this revision and later ones also carry the version that they replaced, unless
-     * this node may already have deleted that version after a compaction.  If 0, no change carries
-     * it. */
+    /* Each change at or after this revision is returned with the key's previous version, unless a
+     * compaction may already have deleted that version on this node.  0 means that previous
+     * versions are never returned. */
     uint64_t previous_from;
     bool keys_only;
     /* Once the output has this many bytes, the call stops at the end of the current revision. */
@@ -152,8 +156,8 @@ struct changes_query {
     size_t revision_bytes_max;
     struct slice match; /* If not empty, only keys that match this pattern (pattern.h) count. */
     /* If not 0, the call stops at the end of a revision once it has spent this many units of its
-     * time budget `*work`.  Passing a smaller `*work` would stop it too.  But `*work` cannot drop
-     * below 0, so the caller would not learn how much the last revision really cost. */
+     * time budget `*work`.  Use this limit instead of a small `*work` to learn the true cost of the
+     * call: `*work` cannot drop below 0, so it would hide any overrun in the last revision. */
     uint64_t work_max;
 };
 /* Appends to `out` the changes that `query` selects, oldest first, starting at the position *at.
@@ -177,8 +181,8 @@ struct history_query {
     bool keys_only;
     /* The most changes to return, at least 1.  A page also ends at PAGE_BYTES_MAX bytes. */
     uint32_t limit;
-    /* The history of a prefix has to scan the changes of all keys.  Its page ends after scanning
-     * this many bytes, however few changes have matched. */
+    /* Listing the history of a prefix means scanning the changes of all keys.  The page then ends
+     * after this many bytes have been scanned, however few changes have matched. */
     uint64_t examined_max;
 };
 
@@ -202,15 +206,17 @@ struct history_result {
 /* Frees the memory that `result` holds, and zeroes it for reuse. */
 void history_result_clear(struct history_result *result);
 
-/* Reads one page of the history of a key or a prefix, from statemachine_applied_revision or
- * query->before backward.  Call it again until result->complete is set.  A compaction between two
- * calls is not an error; it only shortens the history. */
+/* Reads one page of the history of a key or a prefix, newest change first.  The page starts before
+ * the position `query->before` if that is set, and otherwise at statemachine_applied_revision.
+ * Call this repeatedly until `result->complete` is set.  A compaction between two calls is not an
+ * error; it only shortens the history. */
 MUST_CHECK enum err statemachine_history(struct statemachine *sm, const struct history_query *query,
                                          struct history_result *result, uint64_t *work);
 
-/* The progress and the results of a transaction that only reads (command_is_readonly).  Such a
- * transaction does not go through the log.  It reads the revision that was the latest when it
- * began, and may even continue on a new state machine after a snapshot was installed. */
+/* The progress and the results of a transaction that only reads (command_is_readonly).  A read-only
+ * transaction does not go through the log.  It reads at the revision that was the latest when it
+ * began.  If a snapshot is installed meanwhile, the transaction can continue on the new state
+ * machine. */
 struct program_run;
 struct program_run *program_run_new(void);
 void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL. */

@@ -1,10 +1,10 @@
 /* statemachine_restore.h - starts a new cluster from an old state, for `holdfast restore` and
  * `holdfast recover`.
  *
- * Clients may still hold revisions that the old cluster issued after the state was saved.  So
- * the new cluster's revision *jumps* above any revision that the old cluster can have reached,
- * and all history before the jump is compacted.  src/statemachine/revision_jump.c explains how
- * the target is chosen. */
+ * Clients may still hold revisions that the old cluster issued after the state was saved.  So the
+ * new cluster's revision *jumps* above any revision that the old cluster can have reached, and all
+ * history before the jump is compacted.  src/statemachine/revision_jump.c explains how the new
+ * revision is chosen. */
 #ifndef HOLDFAST_STATEMACHINE_RESTORE_H
 #define HOLDFAST_STATEMACHINE_RESTORE_H
 
@@ -17,7 +17,7 @@ struct statemachine;
 struct jump {
     struct moment latest; /* The last revision of the old state, with its time. */
     uint64_t now_ms;
-    /* The operator's --min-revision, below which the new revision must not lie; or 0. */
+    /* The lowest new revision that the operator allows (--min-revision), or 0. */
     uint64_t min_revision;
 };
 enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
@@ -26,8 +26,8 @@ enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
  * is a fixed distance above the old revision instead. */
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
 
-/* The revision to which statemachine_restore rolls the state back, and the facts from which the
- * restored cluster later computes its new, higher revision. */
+/* Describes a restore.  statemachine_restore rolls the state back to `revision`.  From the other
+ * fields, the restored cluster later computes a higher revision at which it continues. */
 struct restore_point {
     uint64_t revision;
     struct moment latest; /* The state's last revision and its time, from before any rollback. */
@@ -39,8 +39,9 @@ struct restore_point {
  * Returns ERR_OUT_OF_RANGE if point->revision is compacted or does not exist yet. */
 MUST_CHECK enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
                                          uint64_t *work, bool *done);
-/* Returns true if the state was restored and has applied no entry since.  Its revision has then not
- * been raised above those of the old cluster, so clients must not see the state yet. */
+/* Returns true if the state was restored and has applied no entry since.  Clients must not see the
+ * state yet, because only the next entry raises its revision above all revisions of the old
+ * cluster. */
 bool statemachine_awaits_jump(const struct statemachine *sm);
 
 #endif

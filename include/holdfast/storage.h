@@ -19,8 +19,9 @@
 /* This is LMDB's usual page size.  Use it only for estimates, because a file may have another. */
 enum { PAGE_BYTES = 4096 };
 
-/* How much disk space a store holds, and how much more it could get.  An allocated page that is
- * neither in use nor pinned by a reader can hold a part of any row, however large the row is. */
+/* How much disk space a store holds, and how much more it could get.  Fragmentation does not
+ * matter: large rows are stored in parts, so any allocated page is usable unless it is in use or
+ * pinned by a reader. */
 struct store_space {
     /* The disk blocks that the store holds, used or not.  This excludes a small reserve for LMDB's
      * list of free pages. */
@@ -41,8 +42,8 @@ struct store_space {
     uint64_t file_bytes; /* The length of the data file. */
     uint32_t page_bytes;
     /* True if the file system needs new blocks to overwrite old ones, as btrfs does.  The store
-     * then keeps its spare blocks in a separate file, and a snapshot of the file system can prevent
-     * it from releasing them. */
+     * then reserves its spare disk blocks in a separate file.  A snapshot of the file system can
+     * prevent the store from freeing those blocks. */
     bool copies_on_write;
     bool blocked;           /* True while a job cannot be written for lack of space. */
     enum shortage shortage; /* Why the file system refused the store's last allocation. */
@@ -57,28 +58,29 @@ static inline uint64_t store_usable_disk_bytes(const struct store_space *space)
     return space->was_refused ? 0 : space->disk_bytes;
 }
 
-/* The state and snapshots must leave this many bytes of the disk free, so that the log can still
- * grow. */
+/* The state file and the snapshot files must leave this many bytes of the disk free, so that the
+ * log can still grow. */
 enum { DISK_RESERVE_BYTES = 16 * 1024 * 1024 };
 
 /* Wakes the event loop, so that it calls the stores' `drain`.  A writer thread calls this function
  * when a job has finished. */
 typedef void storage_wake_fn(void *arg);
 
-/* Each `message` parameter in the storage's headers points to a buffer of this size.  A function
- * that fails writes an explanation for the operator there. */
+/* In the header files of the storage layer, each `message` parameter points to a buffer of this
+ * size.  A function that fails writes an explanation for the operator there. */
 enum { STORAGE_MESSAGE_MAX = 512 };
 
 struct storage_options {
-    /* The sizes of LMDB's maps, which limit the files and take only address space.  0 selects the
-     * default size. */
+    /* The sizes of LMDB's memory maps.  A map limits the size of its file, and uses only address
+     * space.  0 selects the default size. */
     uint64_t log_map_bytes, state_map_bytes;
     storage_wake_fn *wake;
     void *wake_arg;
 };
 
-/* Returns true if the last storage failure that gave this thread a `message` may go away by itself:
- * a lock was held, or a disk was full, read-only or unreachable. */
+/* Returns true if the calling thread's last storage error may be temporary: a lock was held, or a
+ * disk was full, read-only or unreachable.  Only errors that came with a `message` are
+ * considered. */
 bool storage_failure_may_pass(void);
 
 #endif

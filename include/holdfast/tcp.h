@@ -19,9 +19,10 @@ enum {
  * fails if the server accepts none of the data sent to it for TCP_SILENCE_MS. */
 void tcp_setup_client(int fd);
 
-/* Sets the options of a listening socket, which the accepted connections inherit.  These
+/* Sets the options of a listening socket, which the accepted connections inherit.  Accepted
  * connections get no timeout for unsent data, because a client may stop reading for as long as it
- * likes.  So the server must notice by itself if a client vanishes while data is waiting for it. */
+ * likes.  So if a client vanishes while data is queued for it, the server must detect that
+ * itself. */
 void tcp_setup_listener(int fd);
 
 /* Call this before closing an accepted connection.  Otherwise the kernel may discard the end of a

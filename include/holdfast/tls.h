@@ -33,12 +33,12 @@ struct tls_files {
     /* The other side's certificate must be issued by one of the authorities in this file. */
     const char *ca;
     const char *crl; /* This file lists the revoked certificates. */
-    /* If this file is set, it replaces all certificates.  It holds one or two shared keys, and both
-     * keys are accepted. */
+    /* If this path is set, TLS authenticates with a shared key instead of certificates.  The file
+     * holds one or two keys, and either key is accepted. */
     const char *cluster_key;
     bool required; /* True if each client must present a certificate. */
-    /* True if the settings are for links between nodes: they serve both accepted and outgoing
-     * connections, and both sides present a certificate. */
+    /* True if the settings are for links between nodes.  They then apply to incoming and outgoing
+     * connections, and each side presents a certificate. */
     bool both;
     bool optional; /* True if plain connections are allowed, too. */
     enum tls_min_version min_version;
@@ -46,8 +46,8 @@ struct tls_files {
 
 struct tls;
 
-/* Loads the files.  On failure, returns NULL and writes the reason to `why`, which must have
- * WHY_MAX bytes (values.h). */
+/* Loads the certificates and keys that `files` names.  On failure, returns NULL and writes the
+ * reason to `why`, which must have WHY_MAX bytes (values.h). */
 struct tls *tls_new(const struct tls_files *files, char *why);
 /* Frees the settings, which may be NULL.  Connections made from them stay usable. */
 void tls_free(struct tls *tls);
@@ -58,18 +58,18 @@ enum tls_reload {
     /* The new files are unusable, for the reason in `why`.  The old settings stay in use. */
     TLS_KEPT,
 };
-/* Reloads the files if they have changed, or in any case if `now` is set.  Call it periodically.  A
- * change is loaded only when two calls in a row see the same files, because a certificate and its
- * key may be replaced one after the other. */
+/* Reloads the files if they have changed, or unconditionally if `now` is set.  Call this
+ * periodically.  A certificate and its key may be replaced one after the other, so a change is
+ * loaded only when two calls in a row see the same files. */
 enum tls_reload tls_reload(struct tls *tls, bool now, char *why);
 /* Returns the earliest expiry time in our own certificate chain, in seconds since 1970.  Returns 0
  * if the settings use a cluster key. */
 int64_t tls_expires(const struct tls *tls);
 /* Returns a number that increases each time the files are loaded. */
 unsigned tls_generation(const struct tls *tls);
-/* Returns true if a server with these settings also accepts plain HTTP, and a client falls back to
- * plain HTTP when the other side has no TLS.  A reload never changes the answer.  Returns false if
- * `tls` is NULL. */
+/* Returns true if TLS is optional: a server also accepts plain HTTP, and a client falls back to
+ * plain HTTP if the other side has no TLS.  Reloading the settings never changes the result.
+ * Returns false if `tls` is NULL. */
 bool tls_is_optional(const struct tls *tls);
 
 /* ---- Creating connections.  tls_accept and tls_connect never return NULL. */
@@ -77,7 +77,8 @@ bool tls_is_optional(const struct tls *tls);
 /* Creates the server's side of a TLS connection.  The caller sets the socket afterwards, keeps
  * EV_READ disabled, and reads with tls_read, which also performs the handshake. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
-/* Creates the client's side of a TLS connection.  The settings must have `both` or a cluster key.
+/* Creates the client's side of a TLS connection.  `tls` must be set up for links between nodes,
+ * with either tls_files.both or a cluster key.
  *
  * The other side's certificate must be valid for `host`, which is a name or an IP address.  If
  * `host` is NULL, the caller must check the certificate later with tls_matches_host.  `key` is the
@@ -92,13 +93,13 @@ unsigned tls_keys(struct tls *tls);
  * key. */
 bool tls_own_matches_host(struct tls *tls, const char *host);
 
-/* Returns true if the bufferevent uses TLS.  This function and the following ones, up to
- * tls_explain_error, also accept a plain bufferevent. */
+/* Returns true if the bufferevent uses TLS.  All functions from here to tls_explain_error also
+ * accept a bufferevent without TLS. */
 bool tls_is_secure(struct bufferevent *bev);
 /* Returns true if the TLS handshake has finished, or if the connection is plain. */
 bool tls_is_open(struct bufferevent *bev);
-/* Returns true if the files now in use would still accept the other side of this connection.  Call
- * it after a reload. */
+/* Returns true if the other side of this connection would still be accepted under the TLS files
+ * that are loaded now.  Call it after those files have been reloaded. */
 bool tls_is_accepted(struct tls *tls, struct bufferevent *bev);
 /* Returns true if the other side's certificate was valid at the handshake, but has expired
  * since. */

@@ -69,8 +69,8 @@ void tracer_begin(struct tracer *tracer, const char *header, struct trace_contex
 /* Queues a finished span for export, or drops it if the queue is full.  Any thread may call
  * this. */
 void tracer_add(struct tracer *tracer, struct trace_span span);
-/* Queues a finished span as a child of the span in `of`.  Both times are in microseconds before
- * now. */
+/* Queues a finished span as a child of the span in `of`.  `began_us` and `ended_us` say how many
+ * microseconds ago the span began and ended. */
 void tracer_add_child(struct tracer *tracer, const struct trace_context *of, const char *name,
                       uint64_t began_us, uint64_t ended_us);
 

@@ -67,8 +67,8 @@ struct discover_source {
 
 bool value_discover(const char *text, struct discover_source *out, char *why);
 
-/* Returns the one of the `n` `words` that is most similar to the mistyped `word`, for a "did you
- * mean" hint.  Returns NULL if no word is similar enough. */
+/* Returns the entry of `words` (an array of `n`) that is most similar to the mistyped `word`, for a
+ * "did you mean" hint.  Returns NULL if no entry is similar enough. */
 const char *nearest_word(const char *word, const char *const *words, size_t n);
 
 #endif

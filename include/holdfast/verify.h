@@ -27,16 +27,17 @@ struct verifier {
     /* If the caller sets this after verifier_init, it is called for each row.  `damage` is NULL for
      * an intact row, and otherwise a phrase such as "is malformed". */
     void (*on_row)(void *arg, enum state_table table, struct slice key, const char *damage);
-    /* If the caller sets this after verifier_init, it is called before each page, and may sleep.
-     * Returning false ends the verification with ERR_SHUTTING_DOWN. */
+    /* An optional callback, which the caller may set after verifier_init.  The verifier calls it
+     * before each LMDB page.  The callback may sleep, or return false to end the verification with
+     * ERR_SHUTTING_DOWN. */
     bool (*proceed)(void *arg);
     void *arg;
 
-    /* The next fields hold what the state records about itself in its `meta` table.  The `size`,
-     * `checksum` and `space` in `info` are set only for a snapshot or a backup. */
+    /* The next fields are read from the state's `meta` table.  info.size, info.checksum and
+     * info.space are set only when a snapshot or a backup is verified. */
     struct snapshot_info info;
-    /* The id of the state's cluster, and of the first cluster from which that one was restored or
-     * recovered.  `origin` is 0 if it is unknown. */
+    /* `cluster` is the id of the cluster that the state belongs to.  `origin` is the id of the
+     * original cluster, before any restores or recoveries, or 0 if that is unknown. */
     uint64_t cluster, origin;
     bool has_digest, has_cluster;
     char format[META_TEXT_MAX], cluster_version[META_TEXT_MAX];
@@ -49,10 +50,12 @@ struct verifier {
     /* True if the error is not damage, but a version that this program cannot read. */
     bool unsupported;
 
-    const struct state_checks *checks; /* The remaining fields are private to the verifier. */
+    /* This field and all following ones are private to the verifier. */
+    const struct state_checks *checks;
     uint64_t sum, compacted, meta_digest;
-    /* True if the tables hold only a part of a large log entry.  The rows must then add up to the
-     * next two totals, instead of those in `info`. */
+    /* True if the state was flushed while a large log entry was only partly applied.  The key count
+     * and the digest of the rows must then match the next two fields, instead of those in
+     * `info`. */
     bool is_unfinished;
     uint64_t unfinished_keys, unfinished_digest;
 };
@@ -71,11 +74,11 @@ void verifier_add(struct verifier *verifier, enum state_table table, struct slic
                   struct slice stored);
 /* Adds a row from a snapshot's stream, where values have no checksum of their own. */
 void verifier_add_row(struct verifier *verifier, const struct stream_row *row);
-/* Returns ERR_CORRUPT if a row was damaged, or if the rows do not add up to the key count and the
- * digest that the state records. */
+/* Returns ERR_CORRUPT if a row was damaged, or if the key count or the digest computed from the
+ * rows differs from the one recorded in the state. */
 MUST_CHECK enum err verifier_compare(struct verifier *verifier);
-/* Lets the state machine load `store`, which holds the verified rows.  This is the last step of a
- * verification. */
+/* The last step of a verification: checks that the state machine can be loaded from `store`, which
+ * holds the verified rows. */
 MUST_CHECK enum err verifier_load(struct verifier *verifier, struct state_store *store);
 
 #endif

@@ -48,24 +48,28 @@ struct admission {
     struct root_tokens *root_tokens;
     struct audit *audit;
     struct rate_limiter *requests, *bytes, *identity_requests, *identity_bytes;
-    /* `failures` limits failed authentications.  `refusals` limits the lines that each client's
-     * refused requests add to the audit log. */
+    /* `failures` limits the rate of failed authentications.  `refusals` limits how often a client's
+     * refused requests are written to the audit log. */
     struct rate_limiter *failures, *refusals;
-    /* The tokens that the node has recently found valid, which get rate limits of their own. */
+    /* The tokens that the node has recently found valid.  Each of these tokens gets its own rate
+     * limits. */
     struct recent_keys verified;
-    /* The cookies with an encrypted token that the node has recently found valid.  They have a
-     * separate table, because a client can create any number of cookies, which would otherwise
-     * evict other clients' tokens from `verified`. */
+    /* Cookies that hold an encrypted token, and that the node has recently found valid.  They are
+     * kept apart from `verified` because a client can create any number of cookies, and these would
+     * evict other clients' tokens from that table. */
     struct recent_keys verified_cookies;
     /* The login tokens (issued for a password) that were used here, with the time of the last
      * use. */
     struct recent_keys logins;
-    /* The hashes, from admission_guess_key, of the password logins that have recently failed. */
+    /* Hashes of the password logins that have recently failed.  admission_guess_key computes
+     * them. */
     struct recent_keys bad_guesses;
-    /* After this time no address is locked out, so requests can skip the lookup in `failures`. */
+    /* By this time every lockout for failed authentication has ended, so later requests can skip
+     * the lookup in `failures`. */
     atomic_uint_fast64_t failures_until_ms;
-    /* `omitted` counts the refused requests that were left out of the audit log since the last
-     * report.  `omitted_ms` is the time of that report. */
+    /* Not every refused request is written to the audit log.  `omitted` counts those that were left
+     * out since admission_take_omitted last reported the count.  `omitted_ms` is the time of that
+     * report. */
     atomic_uint_fast64_t omitted, omitted_ms;
 };
 
@@ -222,9 +226,9 @@ static uint64_t secret_key_of(const struct admission *admission, const struct sl
     return max_u64(big_endian_get(digest, 8), 1);
 }
 
-/* Returns true if `text` is a correctly signed login token, and then fills in *out.  Verifying the
- * signature is slow.  It is skipped for a token in admission->logins, whose signature was verified
- * on an earlier request. */
+/* Returns true, and fills in *out, if `text` is a correctly signed login token.  Verifying a
+ * signature is slow, so the check is skipped if the token is cached in `admission->logins`.  An
+ * earlier request has then already verified it. */
 static bool is_login_token(const struct admission *admission, struct slice text,
                            struct credential *out)
 {
@@ -246,8 +250,8 @@ bool admission_login_expired(const struct admission *admission, const struct cre
     return wall_ms > used_ms && wall_ms - used_ms >= admission->login_ttl_ms;
 }
 
-/* An expired token is not renewed.  A stream may stay open after its token has expired, and its
- * activity must not make the token valid again. */
+/* Extends the life of a login token, unless the token has already expired.  A stream may stay open
+ * after its token has expired, and the stream's activity must not make the token valid again. */
 void admission_renew_login(struct admission *admission, const struct credential *credential,
                            uint64_t wall_ms)
 {
@@ -304,8 +308,9 @@ struct blob *admission_seal(const char *authorization, const struct credential *
     return sealed;
 }
 
-/* Decrypts the root token in a cookie, and returns true if the token is still valid.  The cookie
- * does not say which root token it holds, so the key of each current root token is tried. */
+/* Decrypts the root token in a cookie, and returns true if the token is still valid.  The
+ * encryption key depends on the token, and the cookie does not say which root token it holds.  So
+ * the key of each current root token is tried. */
 static bool unseal_root_token(struct admission *admission, struct slice sealed, uint64_t now_ms,
                               struct credential *out)
 {
@@ -360,8 +365,8 @@ void admission_unseal(struct admission *admission, struct credential *credential
 
 /* ---- rate limits */
 
-/* Returns the number under which the rate limits count a client.  Its bit CLIENT_IDENTITY is set
- * for an authenticated client, and clear for an anonymous one. */
+/* Returns the hash that identifies a client to the rate limits.  The bit CLIENT_IDENTITY is set in
+ * the hash of an authenticated client, and clear in the hash of an anonymous client. */
 static uint64_t hash_of(const struct admission *admission, enum credential_kind kind,
                         const void *bytes, size_t size)
 {
@@ -481,8 +486,8 @@ bool admission_has_failures(const struct admission *admission, uint64_t now_ms)
 
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms)
 {
-    /* A full bucket drains in FAILURES_MS.  The second period allows for a bucket that concurrent
-     * failures have overfilled. */
+    /* The rate limiter for failed authentications drains a full bucket in FAILURES_MS.  Allow twice
+     * that time, because concurrent failures may have overfilled the bucket. */
     atomic_store_explicit(&admission->failures_until_ms, now_ms + 2 * FAILURES_MS,
                           memory_order_relaxed);
     rate_limiter_charge(admission->failures, admission_address_key(admission, address), 1, now_ms);
@@ -494,8 +499,9 @@ uint64_t admission_lockout_ms(struct admission *admission, const char *address, 
                                 now_ms);
 }
 
-/* The name is reduced to one of 16 groups.  So an attacker who invents names gets at most 16 times
- * the allowed failures of one address. */
+/* Failed logins are limited per address and user name.  The name is hashed to one of only 16
+ * groups, so that an attacker who invents names gets at most 16 times the limit from one
+ * address. */
 uint64_t admission_login_key(const struct admission *admission, const char *address,
                              struct slice name)
 {

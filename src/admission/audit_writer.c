@@ -32,7 +32,7 @@ struct audit {
     struct job_queue lines;
     _Atomic uint64_t lost; /* The number of lines that were dropped since the last report. */
 
-    /* Only the writer thread uses the remaining fields while it runs. */
+    /* While the writer thread runs, no other thread uses the remaining fields. */
     char *path;
     int fd;
     /* True if a failed write left half a line in the file, so the next write must add a line
@@ -47,9 +47,9 @@ static int open_file(const char *path)
     file_user_suspend();
     int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK | O_NOCTTY, 0600);
     file_user_resume();
-    /* The path may be a named pipe, and O_NONBLOCK kept open from waiting for a reader.  Clear the
-     * flag now, so that writes wait while the pipe is full.  With non-blocking writes, every line
-     * that is longer than the pipe's buffer would be lost. */
+    /* The path may be a named pipe, so O_NONBLOCK was needed to stop open() from waiting for a
+     * reader.  Clear the flag now, so that writes wait while the pipe is full.  With non-blocking
+     * writes, every line that is longer than the pipe's buffer would be lost. */
     if (fd >= 0)
         fcntl(fd, F_SETFL, O_APPEND);
     return fd;

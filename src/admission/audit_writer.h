@@ -15,9 +15,9 @@ bool audit_open(const char *path, struct audit **out, char *why);
 void audit_close(struct audit *audit);
 /* Makes the writer thread reopen the file before it writes the next line, for log rotation. */
 void audit_reopen(struct audit *audit);
-/* Both functions queue one line, including its line feed.  If the queue is full, audit_add drops
- * the line and counts it as lost.  audit_add_if_room returns false, and queues nothing, if the
- * queue would become more than half full. */
+/* audit_add and audit_add_if_room queue one line, which includes its line feed.  If the queue is
+ * full, audit_add drops the line and counts it as lost.  audit_add_if_room returns false, and
+ * queues nothing, if the queue would become more than half full. */
 void audit_add(struct audit *audit, struct slice line);
 bool audit_add_if_room(struct audit *audit, struct slice line);
 

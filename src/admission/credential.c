@@ -118,9 +118,10 @@ static void write_message(uint64_t user, const struct login_fields *fields,
     memcpy(out + 8, fields->issued_ms, sizeof fields->issued_ms);
 }
 
-/* Computes the digest that the cluster stores for a user, which is the SHA-256 of the public key.
- * The public key is no secret, but it cannot be passed off as the secret of an ordinary token,
- * because such a secret has 43 bytes and the key has 32. */
+/* Computes the digest that the cluster stores for a user: the SHA-256 of the user's public key.
+ * For an ordinary token, the cluster stores the digest of its secret.  An attacker who knows the
+ * public key still cannot present it as a token's secret, because a secret has 43 bytes and the key
+ * has 32. */
 static void digest_key(const struct login_fields *fields, unsigned char out[AUTH_DIGEST_SIZE])
 {
     credential_digest(slice_of(fields->public_key, sizeof fields->public_key), out);
@@ -204,9 +205,9 @@ bool login_token_is_signed(struct slice text)
 
 /* ---- passwords */
 
-/* Derives the user's private key from `password`, signs a login token into `text`, and computes the
- * `digest` of the public key.  The password is right if that digest equals the stored one.  An
- * empty password gets a random key, so it never matches. */
+/* Derives the user's key pair from `password`.  Writes a login token signed with the private key to
+ * `text`, and the digest of the public key to `digest`.  The password is correct if `digest` equals
+ * the user's stored digest.  An empty password gets a random key, so it never matches. */
 static enum err derive(const struct auth_token *user, struct slice password, uint64_t wall_ms,
                        char text[LOGIN_TOKEN_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE])
 {

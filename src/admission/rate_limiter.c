@@ -21,16 +21,17 @@ enum { WAYS = 8 };
 
 struct bucket {
     uint64_t client_key, at_ms;
-    /* The bucket's level at the time `at_ms`, as units multiplied by the limiter's `period_ms`.  In
-     * this scale, exactly `limit` drains out each millisecond, so no fractions are needed. */
+    /* The bucket's level at the time `at_ms`, multiplied by the limiter's `period_ms`.  With this
+     * scaling, the level falls by exactly `limit` each millisecond, so no fractions are needed. */
     uint64_t fill;
 };
 
 struct rate_limiter {
     pthread_mutex_t mutex; /* Protects `buckets` and `limit`. */
     atomic_bool limited;
-    /* Each client may use `limit` units in `period_ms`.  When the limiter is switched off, `limit`
-     * keeps its value, so that a thread that has just seen `limited` set never divides by 0. */
+    /* Each client may use `limit` units in `period_ms`.  Switching the limiter off clears only
+     * `limited`, and leaves `limit` unchanged.  Another thread may have just seen `limited` as
+     * true, and must not divide by 0. */
     uint64_t limit, period_ms;
     uint32_t sets;
     struct bucket buckets[];
@@ -79,9 +80,9 @@ static void leak(const struct rate_limiter *limiter, struct bucket *bucket, uint
     bucket->at_ms = now_ms;
 }
 
-/* Returns the client's bucket, drained up to `now_ms`.  If the client has none and `make` is true,
- * the client takes over the emptiest bucket of its set.  If `make` is false, returns NULL
- * instead. */
+/* Returns the client's bucket, drained up to `now_ms`.  If the client has no bucket, returns NULL
+ * unless `make` is true.  With `make`, the client takes over the emptiest of the WAYS buckets that
+ * its key maps to. */
 static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms,
                            bool make)
 {

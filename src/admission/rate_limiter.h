@@ -1,5 +1,5 @@
-/* rate_limiter.h - limits the rate of each client, in a table of fixed size.  The caller decides
- * what a unit is, such as a request or a byte.
+/* rate_limiter.h - limits the rate of each client, using a table of fixed size.  The caller decides
+ * what is counted, such as requests or bytes.
  *
  * For example, with a limit of 10 requests per 1000 ms, an idle client may send 10 at once.  The
  * 11th is admitted a millisecond later, and from then on one request every 100 ms. */
@@ -25,8 +25,9 @@ bool rate_limiter_is_enabled(const struct rate_limiter *limiter);
 /* Returns how many milliseconds the client must wait, or 0 if its request may proceed.  The request
  * is not counted until the caller calls rate_limiter_charge. */
 uint64_t rate_limiter_wait_ms(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms);
-/* Like rate_limiter_wait_ms, but disregards `units` of the client's usage.  This lets the caller
- * check a request again that it has already counted. */
+/* Like rate_limiter_wait_ms, but first subtracts `units` from the client's usage.  Use it to
+ * recheck a request that was already charged `units`, so that the request does not count against
+ * itself. */
 uint64_t rate_limiter_wait_without_ms(struct rate_limiter *limiter, uint64_t client_key,
                                       uint64_t units, uint64_t now_ms);
 void rate_limiter_charge(struct rate_limiter *limiter, uint64_t client_key, uint64_t units,

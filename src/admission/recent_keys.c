@@ -1,4 +1,5 @@
-/* recent_keys.c - implements the cache as a set-associative table without locks.
+/* recent_keys.c - a fixed-size cache that maps 64-bit keys to times, implemented as a
+ * set-associative table without locks.
  *
  * Races between threads are harmless.  If two threads write different keys to one slot, one key is
  * lost, just as if it had been evicted.  The surviving key may get the other thread's time, but

@@ -25,8 +25,8 @@ struct root_tokens {
     pthread_mutex_t mutex; /* Protects all other fields. */
     char *path;
     struct root_digests digests;
-    /* The status of the file when it was last read, which has_changed compares with the current
-     * one. */
+    /* The stat of the file when it was last read.  has_changed compares it with the file's current
+     * stat. */
     struct stat seen;
     uint64_t checked_ms;
 };

@@ -5,15 +5,16 @@
  * nodes need no further state and no shared secret.  The cookie works on every node and across
  * restarts, for exactly as long as the token does.
  *
- * The digest of a user with a password is no secret, because it can be computed from any of that
- * user's login tokens, even an expired one.  So the key also depends on the password's salt.
+ * For a user with a password, the stored digest is not secret: it can be computed from any of that
+ * user's login tokens, even an expired one.  So the encryption key also depends on the password's
+ * salt.
  *
- * A thief of the cookie lacks the key, and cannot decrypt the token.  A thief of a backup has the
- * key, but cannot forge a cookie, because the decrypted token is verified like any other.
+ * Someone who steals the cookie lacks the key, and cannot decrypt the token.  Someone who steals a
+ * backup has the key, but cannot forge a cookie, because the decrypted token is still verified.
  *
  * The layout of an encrypted token, with sizes in bytes, is:
  *
- *     token id (8), nonce (12), the token encrypted with AES-256-GCM, authentication tag (16) */
+ *       token id (8), nonce (12), the token encrypted with AES-256-GCM, authentication tag (16) */
 #include "sealed_token.h"
 
 #include <holdfast/admission.h>

@@ -8,7 +8,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/slice.h>
 
-/* The stored data of a token from which its encryption key is derived. */
+/* A token is encrypted with a key that is derived from these two values, which the nodes store for
+ * the token. */
 struct seal {
     const unsigned char *digest; /* Points to the token's digest, of AUTH_DIGEST_SIZE bytes. */
     /* Points to the AUTH_SALT_SIZE bytes of the password's salt.  They are all zero for a token
@@ -19,8 +20,8 @@ struct seal {
 /* Encrypts `token`, and returns a new blob that also holds `id` in unencrypted form.  Pass the id 0
  * for a root token.  Returns NULL if OpenSSL fails. */
 struct blob *sealed_token_new(uint64_t id, struct seal seal, struct slice token);
-/* Reads the token id from an encrypted token, which needs no key.  Returns false if `sealed` is too
- * short or too long to be an encrypted token. */
+/* Reads the token id from an encrypted token.  The id is not encrypted, so no key is needed.
+ * Returns false if `sealed` is too short or too long to be an encrypted token. */
 bool sealed_token_id(struct slice sealed, uint64_t *id);
 /* Decrypts the token into out->secret.  Returns false if the token was encrypted with a different
  * key, or has been modified. */

@@ -1,5 +1,5 @@
-/* api.c - starts and stops the client APIs of a node: creates the HTTP workers, and shuts them
- * down in an order that leaves no call waiting for a node that is gone. */
+/* api.c - starts and stops the client APIs of a node.  It creates the HTTP workers, and shuts them
+ * down in an order that keeps any call from waiting for a node that no longer exists. */
 #include <holdfast/api.h>
 
 #include "client_budgets.h"
@@ -113,8 +113,8 @@ bool api_idle(struct api *api)
     uint64_t calls = 0;
     for (unsigned i = 0; i < api->n_workers; i++)
         calls += atomic_load_explicit(&api->workers[i].n_calls, memory_order_relaxed);
-    /* If even the largest holder of connection buffers has none, no response is still being sent.
-     */
+    /* budget_victim returns the client with the most bytes in connection buffers.  If even that
+     * client has none, no response is still being sent. */
     bool all_sent = budget_victim(&api->buffers).held == 0;
     return calls == 0 && all_sent;
 }

@@ -1,10 +1,10 @@
-/* call.c - creates and frees calls (one for each client request), and takes their requests to the
+/* call.c - creates and frees a `struct call` for each client request, and passes its work to the
  * node and back.
  *
- * A handler submits an op (a request to the node, op.h) here, and gets its completion from here.
- * No other file in src/api submits ops.  If HTTP is served on the node's own event loop, submission
- * and completion are plain function calls.  A worker thread instead posts the call to the node's
- * thread, which posts it back when the op is complete. */
+ * Handlers submit each op (a request to the node, op.h) through this file, and are called back from
+ * it when the op is complete.  No other file in src/api submits ops.  If HTTP is served on the
+ * node's own event loop, submission and completion are plain function calls.  A worker thread
+ * instead posts the call to the node's thread, which posts it back when the op is complete. */
 #include "call.h"
 
 #include "client_budgets.h"
@@ -172,8 +172,9 @@ static void make_due(struct api *api, struct call *call)
     api->copying.due = call;
 }
 
-/* Counts the bytes that the write has copied against its client's rate limit, and lets that
- * client's next copying write start. */
+/* Finishes a write that copies stored values, such as a revert.  Counts the copied bytes against
+ * the client's rate limit.  A client's copying writes run one at a time, so this also lets the next
+ * one start. */
 static void copying_end(struct call *call, uint64_t now_ms)
 {
     struct api *api = call->worker->api;
@@ -192,7 +193,8 @@ static void copying_end(struct call *call, uint64_t now_ms)
 /* ---- Submitting an op to the node, and completing it */
 
 /* Tells admission control whether the node recognised the request's token.  If the token is valid,
- * the call from now on counts against the token's identity instead of the client's address. */
+ * the call then counts against the limits of the token's identity, instead of those of the client's
+ * address. */
 static void record_token_validity(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -207,19 +209,20 @@ static void record_token_validity(struct call *call)
 }
 
 /* Marks the call's token as confirmed if the node has just verified it against the latest state.
- * The call's later requests to the node then need only the identity, so a long stream outlives its
- * login token or a change of password.
+ * The call's later requests to the node then check only the identity, so a long stream continues
+ * after its login token expires or the password changes.
  *
- * A read of the local state confirms nothing, because a lagging node may still have the old
- * password.  A watch confirms the token anyway, because watches must also start during an election.
- * A change of roles or tokens is never confirmed, or an old password could undo its own
- * replacement. */
+ * A request that read only the local state does not confirm the token, because a lagging node may
+ * still have the old password.  A watch is an exception, because watches must be able to start
+ * during an election.  A request that administers roles or tokens never confirms the token, or else
+ * a client with an old password could undo the password change. */
 static void confirm_token(struct op *op)
 {
     bool saw_latest = (op_is_read(op) || op_is_write(op)) &&
                       (op->read.consistency == CONSISTENCY_LINEARIZABLE ||
-                       /* The node changes CONSISTENCY_AVAILABLE to a weaker consistency if it had
-                        * to fall back on its local state. */
+                       /* A read that still has CONSISTENCY_AVAILABLE was linearizable.  If the node
+                        * falls back on its local state, it overwrites the field with a weaker
+                        * consistency. */
                        op->read.consistency == CONSISTENCY_AVAILABLE);
     bool has_verified = op->err == OK && op->need.identity && (saw_latest || op->type == OP_WATCH);
     bool administers_auth = (op->need.areas & AREA_AUTH) != 0;
@@ -238,8 +241,8 @@ static void record_overload(const struct op *op)
 static void on_returned(struct call *call)
 {
     call->submitted = false;
-    /* call_end ran while the node's result was on its way back to this thread, so free the call
-     * now. */
+    /* If call_end was called while the node's result was on its way back to this thread, it could
+     * not free the call yet.  Free it now. */
     if (call->abandoned) {
         call_end(call);
         return;
@@ -290,8 +293,8 @@ static void on_rate_exceeded(struct call *call)
 
 static void return_to_worker(struct call *call, void (*next)(struct call *))
 {
-    /* The call has already ended, and its worker may have been freed, so free the call on this
-     * thread. */
+    /* If the call ended while the node was still working on it, the worker may have been freed by
+     * now.  So free the call on this thread. */
     if (call->abandoned) {
         call->submitted = false;
         call_end(call);
@@ -300,9 +303,11 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
     call_from_main(call, call->worker, next);
 }
 
-/* Submits each copying write (one that copies stored values) whose turn has come, or fails it if
- * its client is over the rate limit.  The node may complete a write inside node_submit, which calls
- * this function again.  `is_submitting` prevents that recursion. */
+/* Submits each write that copies stored values and whose turn has come.  If the write's client is
+ * over the rate limit, the write fails instead.
+ *
+ * The node may complete a write inside node_submit, and the completion calls this function again.
+ * `is_submitting` prevents that recursion. */
 static void submit_due_copying(struct api *api)
 {
     if (api->copying.is_submitting)
@@ -315,8 +320,9 @@ static void submit_due_copying(struct api *api)
         uint64_t wait_ms = admission_bytes_wait_ms(api->config.admission, call->client_key,
                                                    call->metered_bytes, now_ms);
         if (wait_ms == 0 && now_ms < call->op.deadline_ms && !api->detached) {
-            /* Ignore the client's timeout.  A write that timed out could still be applied, and its
-             * bytes would then never be counted against the rate limit. */
+            /* Replace the client's timeout with the maximum.  If the call timed out, the write
+             * could still be applied later, and the bytes that it copies would never be counted
+             * against the rate limit. */
             call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
             node_submit(api->node, &call->op);
         } else {
@@ -385,8 +391,9 @@ static void submit_with(struct call *call, const struct parameters *parameters,
     op->read.consistency = parameters->consistency;
     op->read.min_revision = parameters->min_revision;
     op->read.max_stale_ms = parameters->max_stale_ms;
-    /* A watch that is already streaming does not ask for the node's status, so call->node keeps its
-     * old content.  With thousands of watches, copying the status would be most of the work. */
+    /* A watch that is already streaming does not request the node's status, so call->node is not
+     * updated.  With thousands of watches, copying the status for each would take most of the
+     * processor time. */
     op->status = op->type == OP_WATCH && call->http == NULL ? NULL : &call->node;
     op->done = on_op_completed;
     op->user = call;

@@ -39,8 +39,8 @@ enum route_needs {
     /* The route is a health probe, which needs no credential and has no rate limit. */
     NEEDS_PROBE = 1,
     NEEDS_NOTHING, /* The route needs no credential, but rate limits apply. */
-    /* The handler also runs for a client without a valid identity, and finds call->is_anonymous
-     * set. */
+    /* A valid identity is optional.  If the client has none, the handler runs with
+     * call->is_anonymous set. */
     NEEDS_OPTIONAL,
     /* The route needs a valid identity, unless the node runs with --open-discovery. */
     NEEDS_DISCOVERY,
@@ -71,8 +71,8 @@ struct route {
 struct audit_line;
 struct failure;
 
-/* The hooks through which etcd's API adapts the shared request handling, which otherwise speaks
- * REST. */
+/* The shared code for handling requests follows the conventions of the REST API by default.  The
+ * etcd API overrides those conventions with these hooks. */
 struct dialect {
     /* Sends an error in the API's own format.  call_fail_with calls this hook instead of sending
      * JSON. */
@@ -92,8 +92,9 @@ struct call {
     /* The HTTP request.  NULL once the response has begun.  Also NULL for background work that has
      * no client, such as cleaning up after a lock. */
     struct http_request *http;
-    const struct route *route;     /* NULL if no route matches the request. */
-    const struct dialect *dialect; /* NULL for a REST request. */
+    const struct route *route; /* NULL if no route matches the request. */
+    /* The hooks that adapt the request handling to etcd's API, or NULL for a REST request. */
+    const struct dialect *dialect;
     /* The state of a request to etcd's API (etcd/rpc.h).  NULL for a REST request. */
     struct rpc *rpc;
     uint64_t started_us;
@@ -109,8 +110,11 @@ struct call {
     /* True if the write was a retry, and got the stored result of an earlier request with the same
      * idempotency key. */
     bool replayed;
-    bool is_txn; /* True for POST /txn, whose errors name the branch of the failed operation. */
-    /* For POST /txn, the number of comparisons and of operations in the "then" branch. */
+    /* True for POST /txn.  An error response to that request says in which branch the failed
+     * operation is. */
+    bool is_txn;
+    /* For POST /txn, `n_if` is the number of comparisons, and `n_then` is the number of operations
+     * in the "then" branch. */
     uint32_t n_if, n_then;
 
     struct op op;
@@ -121,16 +125,16 @@ struct call {
     /* True from the submission of `op` until its completion has reached the call's thread. */
     bool submitted;
     void (*finish)(struct call *call);
-    /* Set if the call ended while the node was still working on `op`.  The call is then freed when
-     * the node has finished. */
+    /* Set if the HTTP call ended while the node was still working on `op`.  Freeing the call is
+     * then delayed until the node has finished `op`. */
     atomic_bool abandoned;
     bool hung_up; /* True if the client is known to have closed its connection. */
-    /* The node's status at the moment when it last completed `op`. */
+    /* A copy of the node's status, taken when the node last completed this call's `op`. */
     struct node_status node;
     bool has_node_status; /* True once `node` has been filled in. */
     void *ctx;            /* The handler's own state.  call_end passes it to free(). */
-    /* If not NULL, call_end calls this hook to free what `ctx` points to.  It may run on any
-     * thread. */
+    /* If not NULL, call_end calls this hook to release whatever the handler's state owns, before it
+     * frees `ctx` itself.  The hook may run on any thread. */
     void (*clear_ctx)(void *ctx);
     void *ctx_data; /* A second buffer for the handler's own use.  call_end passes it to free(). */
     /* Ends the call's streaming response when the server stops.  Set it with call_on_stop. */
@@ -148,17 +152,18 @@ struct call {
      * (NEEDS_OPTIONAL). */
     bool is_anonymous;
     bool is_secure; /* True if the request arrived through TLS. */
-    /* For TLS and for authentication, true if the request lacks that protection and is served only
-     * because of --optional. */
+    /* Indexed by enum protection (TLS or authentication).  An element is true if the request lacks
+     * that protection, and is served only because of --optional. */
     bool lacks[PROTECTIONS];
     /* True for a watch whose response is a stream of server-sent events, as a browser's EventSource
      * expects. */
     bool is_event_source;
-    /* Identifies the client (its identity, or else its address) in rate limits and in the budgets
-     * that clients share.  Valid only if `has_client` is set. */
+    /* Identifies the client in rate limits and in the budgets that clients share.  It stands for
+     * the client's authenticated identity, or else its address.  Valid only if `has_client` is
+     * set. */
     uint64_t client_key;
-    /* False for a request from another node, a health probe and background work, which
-     * count against no client's limits. */
+    /* False for requests from other nodes, for health probes and for background work.  These do not
+     * count against any client's limits. */
     bool has_client;
     /* How much this call holds of each resource that clients share (client_budgets.h). */
     uint64_t held[API_BUDGETS];
@@ -168,22 +173,22 @@ struct call {
     bool is_metered; /* True if the call's bytes count against its client's rate limit. */
     /* The size of the request's URL and body, as counted by the rate limit. */
     size_t metered_bytes;
-    /* Under a limit on bytes per second, a write that copies stored values, such as a revert, waits
-     * for the client's earlier writes of that kind.  These fields queue it (call.c). */
+    /* If a client has a limit on bytes per second, its writes that copy stored values, such as
+     * reverts, run one at a time.  These fields queue such a write (call.c). */
     struct {
         bool is_metered;
         TAILQ_ENTRY(call) link;
         struct call *next_due;
     } copying;
-    /* True if the call's line in the audit log has been written early, so the response must not
-     * write another. */
+    /* True if the call was written to the audit log before its response, so that it must not be
+     * logged again. */
     bool is_audited;
     bool is_over_limit; /* True if a rate limit has refused the request. */
-    /* The client's address, saved for the audit log when the response begins and the HTTP request
-     * goes away. */
+    /* A copy of the client's address for the audit log.  It is made when the response begins,
+     * because the HTTP request is not available after that. */
     char address[HTTP_PEER_MAX];
-    /* The encrypted token from the cookie of a browser's watch, or NULL.  op.credential points into
-     * it. */
+    /* A browser may authenticate its watch with a cookie that holds an encrypted token.  This is
+     * that token, or NULL.  op.credential points into it. */
     struct blob *sealed_token;
     /* The request's span for distributed tracing on this node.  All zeros if the request is not
      * traced. */
@@ -211,7 +216,7 @@ struct call {
     /* The request's Origin header if that web page may read the response (CORS), and otherwise
      * NULL. */
     const char *origin;
-    char *location; /* The value of Location, or NULL.  call_end frees it. */
+    char *location; /* The value of the response's Location header, or NULL.  call_end frees it. */
 };
 
 static inline uint64_t call_now_ms(const struct call *call)
@@ -229,14 +234,14 @@ static inline uint64_t call_now_us(const struct call *call)
 /* Creates a call for an HTTP request.  Pass NULL as `request` for background work that has no
  * client. */
 struct call *call_new(struct worker *worker, struct http_request *request);
-/* Detaches the HTTP request from the call, so that the caller can send the response.  The call then
- * no longer counts as waiting for a response. */
+/* Detaches the HTTP request from the call and returns it, so that the caller can send the response.
+ * The worker then no longer counts the call as unanswered. */
 struct http_request *call_take_request(struct call *call);
 /* Frees the call.  If the node is still working on call->op, the call is freed when the node has
  * finished, and `finish` does not run. */
 void call_end(struct call *call);
-/* Clears call->op, the call's reusable request to the node, and gives it this type.  The handler
- * then fills in the arguments.  This frees the previous result in call->op. */
+/* Resets call->op, the call's reusable request to the node, and sets its type.  The previous result
+ * in call->op is freed.  The handler then fills in the arguments. */
 struct op *call_prepare(struct call *call, enum op_type type);
 /* Submits call->op to the node, with the timeout and the consistency from the request's query
  * parameters.  `finish` runs on the call's thread when the node has the result, which may be before
@@ -248,8 +253,8 @@ void call_submit_linearizable(struct call *call, void (*finish)(struct call *));
 /* Submits call->op once more, and keeps its deadline and its `finish` callback. */
 void call_submit_again(struct call *call);
 
-/* Prepares call->op with a type that takes no arguments, such as OP_STATUS, and submits it to the
- * node.  Each function below does the same for one type that has arguments. */
+/* Submits a request that takes no arguments, such as OP_STATUS, to the node in `call->op`.  The
+ * functions below submit the types of request that do take arguments. */
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* Waits until this node has applied all committed writes, like a linearizable read.  If there is no
  * leader, succeeds with the local state instead, as a member of etcd does. */
@@ -261,9 +266,9 @@ void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct cal
 void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct call *));
 void call_list(struct call *call, const struct list_query *query, uint64_t revision,
                void (*finish)(struct call *));
-/* Translates `when` (a revision, a time or an age) into a revision, with a linearizable read.
- * `finish` finds the revision in op.read.seen_revision, or reports the failure with
- * kv_fail_read. */
+/* Translates `when` (a revision, a time or an age) into a revision, with a linearizable read.  On
+ * success, the callback `finish` finds the revision in op.read.seen_revision.  On failure, it
+ * should send the error with kv_fail_read. */
 void call_resolve(struct call *call, struct when when, void (*finish)(struct call *));
 void call_watch(struct call *call, struct watch_cursor *cursor, void (*finish)(struct call *));
 /* Reads all roles and tokens.  If `own` is set, reads only the client's own token and its roles. */
@@ -271,8 +276,8 @@ void call_read_auth(struct call *call, bool own, void (*finish)(struct call *));
 /* Like call_submit, but the node also copies its list of members into call->op.cluster.  That list
  * is stored in call->ctx, so the handler cannot use `ctx` for anything else. */
 void call_read_members(struct call *call, enum op_type type, void (*finish)(struct call *));
-/* Returns the membership change for the handler to fill in, which call_change then submits.  Call
- * both only after call_read_members, which allocates the change. */
+/* call_change_of returns the membership change for the handler to fill in, and call_change submits
+ * the change.  Both need an earlier call_read_members, which allocates the change. */
 struct member_change *call_change_of(struct call *call);
 void call_change(struct call *call, void (*finish)(struct call *));
 /* Tells the node to release the backup `id`.  Does not wait for the result. */
@@ -292,21 +297,23 @@ uint64_t call_wall_ms(const struct call *call);
 struct slice call_path_rest(const struct call *call);
 /* Removes `suffix` from the end of *rest.  Returns false if *rest does not end with `suffix`. */
 bool path_strip_suffix(struct slice *rest, const char *suffix);
-/* call_to_main, called on the worker's thread, runs `next` on the node's thread.  call_from_main
- * goes the other way.  If the worker has no thread of its own, both call `next` directly. */
+/* Call call_to_main on the worker's thread to run `next` on the node's thread.  Call call_from_main
+ * on the node's thread to run `next` on the worker's thread.  If the worker has no thread of its
+ * own, both functions call `next` directly. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
-/* Returns the node's status from when it last completed call->op.  If the call has no such
- * status, returns worker_node_status. */
+/* Returns the status that the node recorded when it last completed call->op.  If there is none, or
+ * call->op is in progress again, returns the result of worker_node_status. */
 const struct node_status *call_node(struct call *call);
-/* Returns the worker's cached copy of the node's status, and asks the node for a new copy.  On a
- * worker thread, the returned copy can be slightly out of date. */
+/* Returns the worker's cached copy of the node's status, and starts a refresh of that cache.  On a
+ * worker thread, the result can be slightly out of date. */
 const struct node_status *worker_node_status(struct worker *worker);
 /* Returns true if the node authenticates clients, because it runs with --auth or because
  * authentication was enabled through etcd's API. */
 bool call_needs_identity(const struct call *call);
 /* Returns true if a request without a credential has full access.  That is the case if
- * authentication is off, or if --optional makes --auth optional. */
+ * authentication is off, or if it comes only from --auth and the flag --optional makes it
+ * optional. */
 bool call_may_omit_credential(const struct call *call);
 /* Registers `stop` for a call whose response is a stream.  When the server shuts down, `stop` is
  * called once, and must end the stream now or soon.  Before the call ends, unregister the hook by

@@ -1,9 +1,9 @@
-/* client_budgets.c - sets the limits on what clients share, and counts how much each call holds.
- * All HTTP workers use the same budgets.
+/* client_budgets.c - sets the limits (budgets) on the resources that clients share, and counts how
+ * much of each resource a call holds.  All HTTP workers use the same budgets.
  *
- * The node refuses every request once its queues are full, whichever client filled them.  So the
- * budgets for reads, writes and watches end below the sizes of those queues.  A client that has
- * used up a budget then still leaves room in the node for the other clients. */
+ * Once the node's queues are full, it refuses every request, whichever client filled them.  So the
+ * budgets for reads, writes and watches are smaller than those queues.  A client that has used up a
+ * budget then still leaves room in the queues for other clients. */
 #include "client_budgets.h"
 
 #include <holdfast/admission.h>
@@ -84,8 +84,8 @@ void call_release(struct call *call, enum api_budget which, uint64_t amount)
 }
 
 /* Returns how much of BUDGET_WRITES the call's write takes.  The node limits both the number of
- * waiting writes and their bytes.  One budget covers both limits, because a small write counts as
- * the byte limit divided by the limit on the number. */
+ * waiting writes and their total bytes.  To enforce both limits with one budget, every write counts
+ * as at least `least` bytes: the byte limit divided by the maximum number of writes. */
 static uint64_t cost_of_write(const struct call *call)
 {
     const struct blob *command = call->op.write.command;

@@ -1,11 +1,11 @@
-/* evict_calls.c - ends calls of the client that holds most of an overdrawn budget, so that other
- * clients get their share.
+/* evict_calls.c - when clients exceed their shared budget, ends calls of the client that uses the
+ * most, so that the others get their share.
  *
- * A client with a small share may overdraw the budget for memory or for watches (budget.h).  The
- * client that holds the most must then give up the excess.  Its calls are spread over the workers,
- * so each worker ends the same fraction.  For example, if the excess is a tenth of what the client
- * holds, each worker ends a tenth of that client's calls, the newest first.  A timer repeats this
- * until the budget is within its limit. */
+ * A client that holds little may take the budget for memory or for watches over its limit
+ * (budget.h).  The client that holds the most must then give up the excess.  That client's calls
+ * are spread over the workers, so each worker ends the same fraction of them.  For example, if the
+ * excess is a tenth of what the client holds, each worker ends a tenth of that client's calls, the
+ * newest first.  A timer repeats this until the budget is within its limit. */
 #include "evict_calls.h"
 
 #include "call.h"
@@ -23,8 +23,8 @@ static bool is_etcd_stream(const struct call *call)
 }
 
 /* Returns true if the call belongs to `client`, and ending it would free some of the budget
- * `which`.  A stream of etcd's API holds only memory itself, and its watches are counted in its
- * child calls.  Ending the stream frees both. */
+ * `which`.  For a stream of etcd's API, only memory is counted on the call itself, and the watches
+ * are counted on its child calls.  Ending the stream frees the memory and the watches. */
 static bool can_free(const struct call *call, enum api_budget which, uint64_t client)
 {
     if (call->client_key != client || call->is_evicted)

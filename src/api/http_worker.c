@@ -103,8 +103,9 @@ static struct http_config listen_config(const struct worker *worker)
         .write_timeout_ms = TCP_SILENCE_MS,
         .cancel = on_cancel,
         .error_headers = on_error_headers,
-        /* Clients get the lowest priority.  On the node's loop, that lets Raft messages go first.
-         * On a worker thread, the tasks that deliver results have the same priority. */
+        /* Client connections get the lowest event priority, so that on the node's event loop Raft
+         * messages are handled first.  On a worker thread, client connections share this priority
+         * with the tasks that deliver results. */
         .priority = event_base_get_npriorities(worker->base) - 1,
     };
 }
@@ -241,8 +242,8 @@ static void on_refresh(int fd, short what, void *worker)
 {
     (void)fd, (void)what;
     worker_node_status(worker);
-    /* Another thread may have overdrawn a shared budget, while the calls that must end for it
-     * belong to this worker. */
+    /* Another thread may have exceeded a budget that all workers share.  The calls that must be
+     * ended to free that budget may belong to this worker, so check it here. */
     budgets_check(worker);
 }
 

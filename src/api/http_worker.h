@@ -52,7 +52,7 @@ struct method_counts {
 
 enum { ETAG_TEXT_MAX = 28 };
 
-/* The headers of one response.  The values in `at` may point into the buffers that follow it. */
+/* The headers of one response.  The values in `at` may point into this struct's own char arrays. */
 struct reply_headers {
     struct http_header at[24];
     size_t n;
@@ -64,19 +64,21 @@ struct reply_headers {
 /* The resources that all clients share.  Each has a budget that keeps one client from using it up
  * (client_budgets.h).  Connections and their buffers have budgets of their own, in src/http. */
 enum api_budget {
-    /* The bytes that handlers hold for watchers, decoded requests and gathered results. */
+    /* The memory, in bytes, that handlers use for watchers, decoded requests and collected
+     * results. */
     BUDGET_MEMORY,
     BUDGET_WATCHES,
-    /* This budget and the following ones are held only until a request's deadline.  They free
-     * themselves, so no request is ever ended to make room in them. */
+    /* A request holds a share of BUDGET_READS, BUDGET_WRITES or BUDGET_LOGINS only until its
+     * deadline.  Room therefore appears by itself, and no request is ever evicted from these
+     * budgets. */
     BUDGET_READS,
     BUDGET_WRITES,
     BUDGET_LOGINS,
     API_BUDGETS
 };
 
-/* The kinds of request that the default settings refuse for security, and that a flag can allow.
- * The node logs a warning with that flag for each kind. */
+/* The kinds of request that are refused by default for security, but that a command-line flag can
+ * allow.  When the node refuses such a request, it logs a warning that names the flag. */
 enum default_refusal { REFUSAL_BROWSER, REFUSAL_DISCOVERY, REFUSAL_MONITORING, DEFAULT_REFUSALS };
 
 struct worker {
@@ -90,11 +92,11 @@ struct worker {
     TAILQ_HEAD(call_list, call) calls; /* The requests that await their response. */
     /* The requests with a streaming response, which must be ended at shutdown (call_on_stop). */
     struct call_list streams;
-    /* A timer that runs while a shared budget is overdrawn.  It ends requests of the client that
-     * holds the most (evict_calls.c). */
+    /* A timer that runs while clients together hold more memory or watches than allowed.  It ends
+     * requests of the client that holds the most (evict_calls.c). */
     struct event *eviction_timer;
-    /* The highest revision that this worker has returned for a write in etcd's API.  Serializable
-     * reads wait for it, so that a client sees its own writes. */
+    /* The highest revision that this worker has returned for a write in etcd's API.  A serializable
+     * read waits until the node has applied this revision, so that a client sees its own writes. */
     uint64_t written_revision;
     /* The length of `calls`.  It is atomic because api_idle reads it on the node's thread. */
     atomic_uint_fast64_t n_calls;
@@ -124,14 +126,16 @@ struct worker {
     uint64_t errors[ERR_COUNT], rate_limited;
     unsigned slow_requests; /* The number of slow requests since the last log line about them. */
     uint64_t slow_logged_ms;
-    /* For each kind of refusal, the earliest time at which its warning may be logged again. */
+    /* For each enum default_refusal, the earliest time at which the warning about such refused
+     * requests may be logged again. */
     uint64_t refusal_due_ms[DEFAULT_REFUSALS];
 };
 
 struct api {
     struct api_config config;
     struct event_base *base;
-    /* Only call.c submits requests to the node.  Other files use only its thread-safe getters. */
+    /* Only call.c submits requests to the node.  Other files call only the node's thread-safe
+     * getters. */
     struct node *node;
     struct identity identity; /* A copy of the node's identity, which any thread may read. */
     struct parameter_defaults defaults;
@@ -143,10 +147,10 @@ struct api {
     struct budget budgets[API_BUDGETS];
     /* The budget for the request and response buffers of all workers' connections. */
     struct budget buffers;
-    /* Under a limit on bytes per second, each client's writes that copy stored values, such as
-     * reverts, run one at a time.  This is their queue (call.c). */
+    /* The queue of writes that copy stored values, such as reverts (call.c).  If a limit on bytes
+     * per second is set, each client may run only one of these writes at a time. */
     struct {
-        /* All such writes, in order of arrival.  Only each client's first write may run. */
+        /* All queued writes, in order of arrival.  Only each client's first write may run. */
         struct call_list calls;
         /* The writes whose turn has come but which are not submitted yet, as a linked list. */
         struct call *due;

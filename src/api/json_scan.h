@@ -15,8 +15,8 @@ struct cJSON;
 
 enum {
     JSON_DEPTH_MAX = 16,
-    /* Limits the size of cJSON's tree.  It is enough for a full batch in which every operation has
-     * all its members. */
+    /* The most values in one JSON body, which bounds the size of cJSON's tree.  It is enough for
+     * the largest batch, even if every operation sets all its fields. */
     JSON_VALUES_MAX = 96 * 1024,
 };
 

@@ -20,13 +20,14 @@
 
 enum {
     RENEWALS_PER_TTL = 3,
-    /* A key that was detached from its lease is not deleted when the lease ends, so no watch fires.
-     * The waiter behind such a key lists the queue again at this interval. */
+    /* If a key in the lock's queue was detached from its lease, the end of the lease does not
+     * delete the key, and no watch fires.  So the next waiter in the queue polls: it lists the
+     * queue at this interval. */
     UNBOUND_POLL_MS = 1000,
-    /* The timeout of a write that removes an abandoned key or lease.  No client waits for the
-     * write, so it may take long enough to outlast an election. */
+    /* The timeout of a write that removes an abandoned key or lease.  No client waits for that
+     * write, so the timeout can be long enough to outlast an election. */
     CLEANUP_MS = 60 * 1000,
-    /* The timeout of such a write during shutdown, which has to wait for the write. */
+    /* Replaces CLEANUP_MS during shutdown, because the shutdown has to wait for the write. */
     STOPPING_CLEANUP_MS = 1000,
 };
 
@@ -59,9 +60,10 @@ struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease)
     return slice_of(waiter->name.data, waiter->name.size + lock_key_suffix(lease, waiter->suffix));
 }
 
-/* Call this whenever the node has completed call->op.  If call->op failed or the client's request
- * was cancelled, ends the wait by calling the waiter's `done`, and returns true.  ERR_COMPACTED is
- * not a failure here, because the waiter just lists the queue again. */
+/* Call this whenever the node has completed call->op.  Returns true if that operation failed or the
+ * client's request was cancelled.  In that case, this function has ended the wait for the lock by
+ * calling the waiter's `done`.  ERR_COMPACTED is not a failure here, because the waiter just lists
+ * the lock's queue again. */
 static bool is_interrupted(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
@@ -76,9 +78,10 @@ static bool is_interrupted(struct call *call)
 
 /* ---- Reading the queue */
 
-/* Returns true if a listed key is a candidate for this very lock.  The list has already dropped
- * keys whose name is not that of an existing lease.  This also drops the keys of nested locks, such
- * as jobs/x/LEASE, and ordinary data whose name only happens to be a short lease id. */
+/* Returns true if a listed key belongs to a client that holds or waits for this lock.  Such keys
+ * have the form NAME/LEASE, and the listing returns only keys that end in the id of an existing
+ * lease.  This function also rejects the keys of nested locks (NAME/x/LEASE), and ordinary keys
+ * that happen to end in a short lease id, such as "users/1". */
 static bool is_candidate(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
@@ -136,8 +139,9 @@ static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relat
                            .number = number };
 }
 
-/* Encodes a transaction that applies `op` only if the predecessor's key is still in the queue, with
- * the same position and lease.  So `op` never runs once the waiter may hold the lock. */
+/* Encodes a transaction that applies `op` only if the waiter is certainly still waiting, and so
+ * cannot hold the lock.  The transaction checks that the key just ahead of the waiter (its
+ * predecessor) is still in the queue, with an unchanged position and lease. */
 static struct blob *encode_if_waiting(const struct lock_waiter *waiter, struct kv_op op)
 {
     struct slice key = slice_of(waiter->predecessor->data, waiter->predecessor->size - 1);
@@ -183,15 +187,16 @@ void lock_queue_abandon(struct call *call)
         guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
     is_first.scope = SCOPE_PREFIX;
     const struct kv_op unless_first[] = { is_first, dequeue };
-    /* This call created the key.  The delete's condition fails if a retry has written the key
-     * since. */
+    /* If this call created the key, simply delete it.  The delete's condition fails if a retry has
+     * written the key since. */
     if (waiter->written_revision == waiter->position)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
     else if (waiter->counts_all_keys)
         lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
-    /* A predecessor that is detached from its lease may have lost the lock although its key
-     * remains, so no transaction can check it.  In that case the waiter's key stays until its lease
-     * expires. */
+    /* Remove the waiter's key only if its predecessor is still ahead in the queue.  A transaction
+     * cannot check that if the predecessor's key is detached from its lease (`polls`), because the
+     * key may then outlive the predecessor's hold on the lock.  In that case the waiter's key stays
+     * until the waiter's lease expires. */
     else if (waiter->predecessor != NULL && !waiter->polls)
         lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
 }
@@ -201,15 +206,16 @@ void lock_queue_abandon(struct call *call)
 static void on_watched(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    /* Restart the request's clock, so that the wait is not logged as a slow request. */
+    /* Reset the request's start time, so that waiting for the lock does not get it logged as a slow
+     * request. */
     call->started_us = call_now_us(call);
     if (call->op.watch.changes.size > 0 || call->op.err == ERR_COMPACTED || waiter->polls)
         waiter->needs_scan = true;
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
     } else if (!is_interrupted(call)) {
-        /* Give the renewal time to outlast an election, but no longer than the lease or the request
-         * lasts. */
+        /* Give the lease renewal a long timeout, so that it can survive an election.  The timeout
+         * is limited only by the lease's time to live and by the time left for the lock request. */
         uint64_t now_ms = call_now_ms(call);
         uint64_t left_ms = excess(waiter->deadline_ms, now_ms);
         call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, left_ms + waiter->timeout_ms);
@@ -299,11 +305,14 @@ static void on_entered(struct call *call)
         find_predecessor(call);
 }
 
-/* The waiter's key may exist already.  With REST the node chose the lease, so the key comes from an
- * earlier attempt of the same request.  It is overwritten, and keeps its position.
+/* Adds the waiter to the lock's queue, by writing a key that is named after the waiter's lease.
+ * That key may exist already.
  *
- * An etcd client chooses its own lease id, so a key that is not attached to the lease may be older
- * than the lease.  Two comparisons skip the write in that case, and the wait ends with
+ * In the REST API the node chooses the lease id, so an existing key comes from an earlier attempt
+ * of the same request.  The key is overwritten, and keeps its place in the queue.
+ *
+ * An etcd client chooses its own lease id, so an existing key that is not attached to the lease may
+ * be older than the lease.  In that case the two guards skip the write, and the wait ends with
  * LOCK_REMOVED. */
 void lock_queue_enter(struct call *call, struct slice value)
 {
@@ -313,8 +322,9 @@ void lock_queue_enter(struct call *call, struct slice value)
     struct kv_op ops[] = { guard(key, ASPECT_EXISTS, RELATION_EQ, 1),
                            guard(key, ASPECT_LEASE, RELATION_EQ, waiter->lease),
                            { KV_SET, .key = key, .lease = waiter->lease, .value = value } };
-    /* A comparison that fails skips the next operation.  So a missing key goes straight to the
-     * write, and a key with another lease skips the write. */
+    /* A comparison that fails skips the next operation.  So if the key is missing, the lease check
+     * is skipped and the key is written.  If the key exists with a different lease, the write is
+     * skipped. */
     ops[0].skip = ops[1].skip = 1;
     if (waiter->counts_all_keys)
         call_write(call, command_encode_program(ops, 3), on_entered);

@@ -4,26 +4,25 @@
  * The key's create revision is its position in the queue, and the oldest key holds the lock.  A
  * waiter watches only its predecessor, so a release wakes only one waiter:
  *
- *     key      create revision
- *     jobs/c   7                 holds the lock
- *     jobs/a   9                 watches jobs/c
- *     jobs/b   12                watches jobs/a
+ *   key      create revision
+ *   jobs/c   7                 holds the lock
+ *   jobs/a   9                 watches jobs/c
+ *   jobs/b   12                watches jobs/a
  *
- * If `a` gives up or its lease expires, `b` wakes up.  `b` is not first yet, so it reads the queue
- * again and watches jobs/c.  When jobs/c is deleted, nothing is ahead of `b`, and `b` holds the
- * lock.
+ * If `a` gives up or its lease expires, `b` wakes up, reads the queue again, and watches jobs/c.
+ * When jobs/c is deleted, `b` holds the lock.
  *
- * etcd's clients also wait for any other key under jobs/, such as data or a candidate for the lock
- * jobs/x.  REST waiters ignore those keys.  Both kinds wait for all candidates for `jobs`, so they
- * exclude each other.
+ * Waiters that use etcd's API also wait for any other key under jobs/, such as data or a candidate
+ * for the lock jobs/x.  REST waiters ignore those keys.  Both kinds of waiter wait for all
+ * candidates for `jobs`, so they exclude each other.
  *
- * A plain put can detach jobs/c from the lease c, while its client still believes that it holds the
- * lock.  So for REST, the key counts as long as the lease c exists, whichever lease the key is
- * attached to.
+ * A plain put can detach jobs/c from the lease c while client `c` still believes that it holds the
+ * lock.  So REST waiters treat jobs/c as a candidate for as long as the lease c exists, even if the
+ * key is no longer attached to that lease.
  *
- * All attempts of a retried request share one key, and any of them may have told the client that it
- * holds the lock.  So an attempt that gives up deletes the key only while a predecessor exists, or
- * if no other attempt has written the key. */
+ * All attempts of a retried request share one key, and any attempt may have told the client that it
+ * holds the lock.  So an attempt that gives up deletes the key only if the key still has a
+ * predecessor, or if no other attempt has written the key. */
 #ifndef API_LOCK_QUEUE_H
 #define API_LOCK_QUEUE_H
 
@@ -47,7 +46,7 @@ enum lock_wait_result {
 struct lock_waiter {
     /* ---- Fields that the handler sets before it calls lock_queue_enter */
     /* If true, every key under the lock's prefix counts as part of the queue, as etcd's clients
-     * expect.  Otherwise only the keys of candidates count. */
+     * expect.  Otherwise only the keys that clients wrote to request this lock count. */
     bool counts_all_keys;
     uint64_t lease;
     /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
@@ -62,25 +61,28 @@ struct lock_waiter {
     struct kv_page items;
 
     /* ---- Fields that lock_queue.c sets, and the handler may read */
-    /* For example "jobs", "jobs/" and "jobs/a".  All three share one buffer, which has a NUL after
-     * `key`. */
+    /* The lock's name, the prefix of its waiters' keys, and this waiter's key: for example "jobs",
+     * "jobs/" and "jobs/a".  All three share one buffer, which has a NUL after `key`. */
     struct slice name, prefix, key;
     /* The create revision of `key`, which a retry does not change.  0 until the waiter is in the
      * queue. */
     uint64_t position;
     uint64_t written_revision; /* The revision at which this call wrote `key`. */
-    /* The watch on the predecessor.  The handler may reuse it once `done` has been called. */
+    /* Watches the key just ahead of this waiter in the lock's queue.  The handler may reuse the
+     * cursor once `done` has been called. */
     struct watch_cursor watch;
 
     /* ---- Fields that only lock_queue.c uses */
     char *suffix;
     void (*visit)(struct lock_waiter *waiter, const struct kv_item *item);
     void (*scanned)(struct call *call);
-    /* Whether the latest listing of the queue had the waiter's own key, and a key ahead of it. */
+    /* `found_own` is true if the latest listing of the lock's queue contained the waiter's own key.
+     * `found_predecessor` is true if it contained a key ahead of the waiter's. */
     bool found_own, found_predecessor;
     bool needs_scan; /* True if the predecessor may have changed since the latest listing. */
-    /* True if the predecessor's key is detached from its lease.  The end of that lease then fires
-     * no watch, so the waiter polls. */
+    /* True if the key just ahead of this waiter (its predecessor) is no longer bound to its
+     * original lease.  The end of that lease would then not delete the key or fire the watch, so
+     * the waiter must poll. */
     bool polls;
     /* The predecessor's key followed by a NUL byte, or NULL if no predecessor is known. */
     struct blob *predecessor;
@@ -90,8 +92,8 @@ struct lock_waiter {
 /* Allocates the handler's state as call->ctx, and returns it.  The state is a zeroed struct of
  * `size` bytes whose first member is a struct lock_waiter.  The lock's `name` is copied. */
 void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name);
-/* Returns the key NAME/LEASE of the candidate with this lease.  The key is built in the waiter's
- * only key buffer, so this overwrites the bytes of waiter->key. */
+/* Returns the key NAME/LEASE with which the owner of `lease` queues for the lock.  The result
+ * shares its buffer with waiter->key, so this call overwrites that key. */
 struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease);
 /* Lists the lock's queue at one revision, and calls `visit` for each key, without its value.  Then
  * calls `finish`, which must check call->op.err. */
@@ -100,12 +102,13 @@ void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, cons
 /* Writes the waiter's key with `value`, and waits until no key is ahead of it.  Calls the waiter's
  * `done` exactly once, however the wait ends. */
 void lock_queue_enter(struct call *call, struct slice value);
-/* Deletes the key of the candidate with this lease.  If the key does not exist, `finish` finds
- * `otherwise` set in the write's result. */
+/* Removes the key that belongs to `lease` from the lock's queue.  If that key does not exist, the
+ * write's result has its flag `otherwise` set when `finish` runs. */
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));
 
-/* Deletes the key of a waiter whose call is ending, in the background.  Keeps the key if another
- * attempt of the same request may hold the lock with it. */
+/* Removes a waiter from the lock's queue when its call is ending, by deleting its key in the
+ * background.  All retries of a request share one key, so the key is kept if another attempt may
+ * already hold the lock. */
 void lock_queue_abandon(struct call *call);
 /* Submits a write that cleans up after a call, such as ending its lease, and does not wait for the
  * result.  The write is accepted even while the node stops.  Takes over the caller's reference to

@@ -43,7 +43,8 @@
 #define PARAM_IDEMPOTENCY (UINT64_C(1) << 26)
 #define PARAM_AT (UINT64_C(1) << 27)
 #define PARAM_SERIALIZABLE (UINT64_C(1) << 28)
-/* ?exclude= may be repeated, so it has no field.  Handlers query it with http_request_query_has. */
+/* ?exclude= may be repeated, so it is not parsed into a field like the other parameters.  Handlers
+ * look it up with http_request_query_has. */
 #define PARAM_EXCLUDE (UINT64_C(1) << 29)
 #define PARAM_TIMELINE (UINT64_C(1) << 30)
 #define PARAM_DELIMITER (UINT64_C(1) << 31)
@@ -62,7 +63,7 @@
      PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY | PARAM_TIMELINE | PARAM_MATCH)
 
 struct parameter_defaults {
-    /* These are atomic because a reload may change them while HTTP threads read them. */
+    /* The atomic fields may be changed by a configuration reload while HTTP threads read them. */
     atomic_uint timeout_ms, timeout_max_ms;
     bool redirect;
     atomic_uint idempotency_window_ms;
@@ -79,13 +80,14 @@ struct parameters {
     uint64_t ttl_ms, lease; /* Each is 0 if the request does not give it. */
     /* These point into the HTTP request, and are valid only until the response begins. */
     struct slice key, prefix, start, end, cursor;
-    /* These also point into the HTTP request.  Each is empty if not given. */
+    /* These point into the HTTP request, like `key`.  Each is empty if the request does not give
+     * it. */
     struct slice delimiter, match;
     uint32_t limit;
     uint64_t from_revision, timeline;
     uint64_t revision; /* The revision at which to read, or 0 for the latest. */
-    /* The value of ?at=, which names the revision to read by its number, time or age.  call_prepare
-     * copies it into each request to the node. */
+    /* The value of ?at=, which selects the revision to read by a revision number, a time or an age.
+     * call_prepare copies it into each request to the node. */
     struct when at;
     bool previous, initial;
     bool keep_ttl; /* True for a PUT with ?ttl=keep, which leaves the key's lease unchanged. */
@@ -110,7 +112,8 @@ bool parameters_read_ttl(struct slice text, uint64_t *ms);
 #define ETAG_RAW_END "-raw\""
 
 /* Sets the condition of the write `op` from If-Match, If-None-Match and ?if_revision=.  Returns
- * false, with the error in `problem`, if one is malformed, or if several are given and differ. */
+ * false, with the error in `problem`, if any of them is malformed, or if they contradict each
+ * other. */
 bool parameters_condition(const struct http_request *request, const struct parameters *parameters,
                           struct kv_op *op, struct problem *problem);
 

@@ -1,5 +1,5 @@
-/* problem.c - builds the messages of the errors in clients' requests.  respond.c turns them into
- * HTTP responses. */
+/* problem.c - builds the error messages for faulty client requests.  respond.c turns the messages
+ * into HTTP responses. */
 #include "problem.h"
 
 #include <holdfast/limits.h>
@@ -27,8 +27,8 @@ struct problem_quote problem_quote(struct slice bytes)
 
     quote.text[used++] = '"';
     for (size_t i = 0; i < bytes.size; i++) {
-        /* Truncate here if the buffer has no room for one more escape (\xNN) and the closing
-         * text. */
+        /* Truncate here unless the buffer has room for one more escape (\xNN), plus "..." and the
+         * closing quote. */
         if (used + 4 + sizeof "\"..." > sizeof quote.text) {
             memcpy(quote.text + used, "...", 3);
             used += 3;

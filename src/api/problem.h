@@ -33,9 +33,9 @@ struct problem_quote {
 };
 struct problem_quote problem_quote(struct slice bytes);
 
-/* These two return false, with the error in `problem`, if `size` exceeds `max` or if the key is too
- * long or empty.  A prefix may be empty.  `where` begins the message, and is "" or a location such
- * as "operation 3: ". */
+/* problem_check_size fails if `size` exceeds `max`.  problem_check_key fails if the key is too
+ * long, or is empty and not a prefix.  On failure they return false, with the error in `problem`.
+ * The message starts with `where`, which is "" or a location such as "operation 3: ". */
 bool problem_check_size(struct problem *problem, const char *where, const char *what, size_t size,
                         size_t max);
 bool problem_check_key(struct problem *problem, const char *where, struct slice key,

@@ -163,8 +163,8 @@ static void add_browser_headers(const struct call *call, int status, struct repl
 
 static void add_call_headers(const struct call *call, int status, struct reply_headers *h)
 {
-    /* Each header adds about 4 % to the instructions of a GET, so a linearizable read,
-     * which is the default, does not send this header. */
+    /* Omit the header Holdfast-Consistency for the default, a linearizable read, because each
+     * header adds about 4 % to the CPU instructions of a GET. */
     if (call->is_read && call->parameters.consistency != CONSISTENCY_LINEARIZABLE) {
         add_header(h, "Holdfast-Consistency", consistency_names[call->parameters.consistency]);
         if (call->parameters.consistency == CONSISTENCY_STALE && call->op.err == OK &&
@@ -228,7 +228,8 @@ void call_record_response(struct call *call, int status, uint64_t size)
 static void make_headers(struct call *call, int status, struct reply_headers *headers)
 {
     headers->n = 0;
-    /* Errors of etcd's API omit the common headers, so they reveal nothing about the cluster. */
+    /* Error responses of etcd's API (call->dialect) omit the common headers, so that they reveal
+     * nothing about the cluster. */
     if (call->dialect == NULL || status == 200)
         reply_common_headers(call->worker, call->is_secure, call_node(call), headers);
     add_call_headers(call, status, headers);
@@ -485,15 +486,15 @@ void call_fail_err(struct call *call, enum err err, const char *message)
 
 enum { WHERE_SIZE = 40 };
 
-/* Records in `failure` which operation of a batch or transaction failed, given its index in the
- * command.  Also writes the start of the error message to `where`, such as `"then", operation 2: `.
- * A failed comparison gets no number, because one comparison in the JSON may have become several in
- * the command. */
+/* Records in `failure` which operation of a batch or transaction failed.  `index` is the
+ * operation's index in `command`.  Also writes the start of the error message to `where`, such as
+ * `"then", operation 2: `.  For a failed comparison no number is reported, because one comparison
+ * in the client's JSON may have become several operations in the command. */
 static void find_operation(const struct call *call, const struct command *command, uint32_t index,
                            struct failure *failure, char where[WHERE_SIZE])
 {
-    /* The command of a transaction has the comparisons, the "then" branch, one operation that skips
-     * the "else" branch, and the "else" branch. */
+    /* A transaction's operations are encoded in this order: the comparisons, the "then" branch, a
+     * jump over the "else" branch, and the "else" branch. */
     uint32_t else_index = call->is_txn ? call->n_if + call->n_then + 1 : command->n;
     failure->key = command->ops[index].key;
     failure->has_operation = index >= call->n_if;
@@ -571,8 +572,9 @@ static void fail_result(struct call *call)
     call_fail_with(call, &failure);
 }
 
-/* After ERR_NO_SPACE, returns true if the cause was --quota and not a full disk.  Only a write that
- * the quota refused has a result. */
+/* For a write that failed with ERR_NO_SPACE, returns true if the cause was --quota and not a full
+ * disk.  A write that the quota refused has a result from the state machine, and a write that a
+ * full disk refused has none. */
 static bool exceeds_quota(const struct op *op)
 {
     return op_write_result(op) != NULL;
@@ -676,8 +678,9 @@ void call_fail_op(struct call *call)
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);
     }
-    /* ERR_KEYS_FULL has two causes.  Here the storage had no space for the stored response.  The
-     * other cause, too many idempotency keys, is reported by fail_result. */
+    /* ERR_KEYS_FULL has two causes.  In op->err, it means that the storage had no space to keep the
+     * response for retries.  fail_result reports the other cause, which is too many idempotency
+     * keys. */
     if (op->err == ERR_KEYS_FULL)
         problem_set(&problem, op->err,
                     "send the request without its Idempotency-Key, unless an earlier copy may "
@@ -695,14 +698,16 @@ void call_fail_op(struct call *call)
                     "use the root token; if there is none, restart this node with "
                     "--root-token-file=FILE",
                     "this node has no leader, and may be too far behind to verify this identity");
-    /* A fault of this node, such as a damaged state, also shows as ERR_NO_LEADER.  Report the fault
-     * itself: unlike an election it may need an operator, and it stops stale reads too. */
+    /* A request also fails with ERR_NO_LEADER if this node has a fault, such as a damaged state.
+     * Name the fault in the error.  Unlike an election, a fault may need an operator, and it also
+     * blocks stale reads. */
     if (op->err == ERR_NO_LEADER && fault != NULL && fault->refusal == op->err)
         problem_set(&problem, op->err,
                     "ask another node; holdfast doctor and this node's log say what to do", "%s",
                     fault->why);
-    /* A write's outcome also becomes unknown before its timeout if the leader changes.  The
-     * clocks are rounded to milliseconds, so only a clearly shorter wait shows that. */
+    /* A write can also end with ERR_TIMEOUT before its timeout, if the leader changes.  We tell the
+     * two cases apart by the time waited, with a margin because the clocks are rounded to
+     * milliseconds. */
     enum { CLOCK_ROUNDING_MS = 2 };
     uint64_t waited_ms = (call_now_us(call) - call->started_us) / 1000;
     bool ended_early = waited_ms + CLOCK_ROUNDING_MS < call->parameters.timeout_ms;

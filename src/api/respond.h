@@ -28,13 +28,13 @@ void call_reply_json(struct call *call, int status, struct json *out);
 void call_reply_object(struct call *call, int status, struct json *out);
 /* Begins a 200 response whose body is sent in parts, with the additional headers in `more`.  `size`
  * is the body's size, or HTTP_STREAM_LIVE if that is unknown.  Returns NULL if the client has
- * disconnected.  In both cases the handler must still call call_end. */
+ * disconnected.  Whatever the result, the handler must still call call_end. */
 struct http_stream *call_reply_stream(struct call *call, const char *content_type,
                                       const struct http_header *more, size_t n_more, uint64_t size,
                                       const struct http_stream_events *events);
 /* Returns "https://" or "http://", for a URL that points a client to any node of the cluster.
- * Assumes that all nodes accept the same scheme.  While TLS is optional, the client keeps the
- * scheme of its request: `secure` says whether that request came through TLS. */
+ * Assumes that all nodes accept the same scheme.  If TLS is optional, returns the scheme of the
+ * client's own request, which used TLS if `secure` is true. */
 const char *api_url_scheme(const struct api *api, bool secure);
 /* Formats call->etag as the value of an ETag header in `out`, and returns `out`. */
 const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX]);
@@ -45,7 +45,7 @@ void call_record_response(struct call *call, int status, uint64_t size);
 void call_count_sent_bytes(struct call *call, uint64_t bytes);
 
 /* Describes an error response.  Every JSON error has a code, a message, a hint, "retryable" and an
- * outcome.  The fields from `has_revision` on add optional members. */
+ * outcome.  `has_revision` and the fields after it supply the optional parts of the JSON. */
 struct failure {
     const struct problem *problem;
     enum outcome outcome;
@@ -54,10 +54,12 @@ struct failure {
     /* If true, a write's condition failed, and `revision` is the key's current revision. */
     bool has_revision;
     uint64_t revision;
-    /* If true, `operation` is the zero-based index of the failed operation in a batch. */
+    /* If `has_operation` is true, `operation` is the zero-based index of the failed operation in a
+     * batch. */
     bool has_operation;
     uint32_t operation;
-    /* If true, a lock is taken, and `holder` is the value that its holder stored. */
+    /* If `has_holder` is true, the requested lock is already held, and `holder` is the value that
+     * the lock's holder stored. */
     bool has_holder;
     struct slice holder;
     /* The part of a transaction that failed ("if", "then" or "else"), or NULL. */
@@ -68,7 +70,8 @@ struct failure {
     uint64_t oldest_time_ms; /* The time of `oldest_revision`.  Omitted if 0. */
 };
 
-/* Sends the error response, and ends the call.  So does each call_fail* function below. */
+/* Sends the error response, and ends the call.  All call_fail* functions below also end the
+ * call. */
 void call_fail_with(struct call *call, const struct failure *failure);
 /* Sends `problem` as an error that tells the client that nothing was applied. */
 void call_fail(struct call *call, const struct problem *problem);
@@ -99,10 +102,8 @@ void call_abandon(struct call *call);
 /* Adds Holdfast-Node, Holdfast-Leader and Holdfast-Revision to `headers`. */
 void reply_common_headers(const struct worker *worker, bool secure,
                           const struct node_status *status, struct reply_headers *headers);
-void reply_write_time(struct json *out, const char *name,
-                      /* Writes a time as the JSON member `name`.  Omits the member if `time_ms` is
-                       * 0. */
-                      uint64_t time_ms);
+/* Writes a time as the JSON member `name`.  Omits the member if `time_ms` is 0. */
+void reply_write_time(struct json *out, const char *name, uint64_t time_ms);
 /* Writes the JSON body of an error that the HTTP server reports before any handler runs, such as a
  * malformed request. */
 http_error_body_fn reply_error_body;

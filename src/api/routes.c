@@ -50,7 +50,8 @@
 enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
 
 /* Makes one row of the route table.  `needs` is the permission that the route requires: a value of
- * enum route_needs without its prefix.  So a row that forgets the permission does not compile. */
+ * enum route_needs without the prefix NEEDS_.  Unlike a plain initializer, the macro does not
+ * compile if a row omits the permission. */
 #define ROUTE(methods, path, prefix, label, class, parameters, handle, needs)                      \
     {                                                                                              \
         methods, path, prefix, label, CLASS_##class, parameters, handle, NEEDS_##needs             \
@@ -278,10 +279,11 @@ static const struct route *find_route(struct http_request *request, bool from_no
     return NULL;
 }
 
-/* Returns true if a hostile web page gains nothing from this request as long as it has no Origin
- * header.  There are three such cases.  etcd's methods use POST, to which browsers always add
- * Origin.  The monitoring routes show no stored data, so they may be reached under any host name.
- * And a page cannot supply a required token. */
+/* Returns true if the check of the Host header, which stops hostile web pages, may be skipped when
+ * this request has no Origin header.  There are three such cases:
+ *   - etcd's methods use POST, to which browsers always add Origin.
+ *   - The monitoring routes show no stored data, so they may be reached under any host name.
+ *   - The request requires a token, which a hostile page cannot supply. */
 static bool needs_origin(const struct call *call)
 {
     const struct route *route = call->route;
@@ -290,7 +292,8 @@ static bool needs_origin(const struct call *call)
                           route->handle == health_get || route->handle == metrics_get);
     if (call->rpc != NULL || is_monitoring)
         return true;
-    /* A browser sends a client certificate by itself, so a certificate is no protection. */
+    /* A required token stops a hostile web page, because the page cannot supply it.  A client
+     * certificate does not, because the browser sends the certificate automatically. */
     return !call->is_probe && !call_may_omit_credential(call) &&
            http_request_certificate(call->http) == NULL;
 }
@@ -326,9 +329,8 @@ static bool is_preflight(const struct call *call)
            http_request_header(call->http, "Access-Control-Request-Method") != NULL;
 }
 
-/* Runs the route's handler.  If the request has no ?timeout=, first raises the default timeout to
- * the time that the node's measured disk and network latencies require, up to the maximum
- * timeout. */
+/* Runs the route's handler.  If the request has no ?timeout= and the node has measured a slow disk
+ * or network, first raises the default timeout to match, but not above the maximum timeout. */
 static void dispatch_with_deadline(struct call *call)
 {
     const struct api *api = call->worker->api;

@@ -25,8 +25,8 @@ struct task_inbox {
 struct task_outbox {
     struct task_inbox *to;
     struct job_list tasks;
-    /* The first task activates this event, which hands the batch over at the end of the loop
-     * iteration. */
+    /* This event hands all of `tasks` to the inbox at the end of the loop iteration.  It is
+     * activated when a task is added to the empty list. */
     struct event *flush;
 };
 

@@ -3,8 +3,8 @@
  *
  * A witness has no keys, roles or tokens, so it serves only the routes that describe itself and the
  * members.  In particular it forwards no membership changes, because it cannot know whether the
- * client may make them.  A token that the witness cannot verify may well be valid, so that client
- * is told to ask another node, and does not get a 401. */
+ * client may make them.  A token that the witness cannot verify may still be valid.  So a client
+ * with such a token is told to ask another node, instead of getting a 401. */
 #include "witness_port.h"
 
 #include "call.h"
@@ -38,9 +38,9 @@ static bool needs_no_data(const struct route *route)
     return false;
 }
 
-/* Answers ERR_WITNESS, with the URLs of the members that the client can ask instead.  A client
- * whose credential is not verified gets only the leader's URL, which the headers of every response
- * reveal anyway. */
+/* A witness has no data, so it answers ERR_WITNESS and lists the URLs of the members that the
+ * client can ask instead.  A client whose credential is not verified gets only the leader's URL,
+ * which the headers of every response reveal anyway. */
 static void name_nodes(struct call *call)
 {
     const struct node_cluster *cluster = call->op.cluster;

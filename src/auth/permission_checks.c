@@ -52,8 +52,8 @@ static int by_first_key(const void *a, const void *b)
 }
 
 /* Merges key ranges that overlap or are adjacent, in place.  The ranges must be sorted by their
- * first keys.  After merging, a request that several permissions cover together lies in one
- * range. */
+ * first keys.  Afterwards, a request needs to be checked against only one range, even if it spans
+ * several permissions. */
 static void join_spans(struct auth_spans *spans)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];

@@ -42,8 +42,8 @@ void auth_simplify(struct auth_permission *permission)
     if (permission->scope != GRANT_RANGE || permission->key.size > KEY_SIZE_MAX)
         return;
     if (permission->end.size == 0 && slice_equal(permission->key, slice_of("", 1)))
-        /* Keys are never empty, so a single NUL byte is the smallest key.  A range from there
-         * without an end covers all keys, like the empty prefix. */
+        /* Keys are never empty, so a single NUL byte is the smallest key.  A range that starts at
+         * that key and has no end covers all keys, so treat it as the empty prefix. */
         permission->key.size = 0;
     if (slice_equal(permission->end, slice_prefix_end(permission->key, end))) {
         permission->scope = GRANT_PREFIX;
@@ -76,8 +76,8 @@ enum err auth_edit_token(struct auth_token *token, const struct auth_edit *edit)
     uint32_t before = token->n_roles;
     if (edit->kind == EDIT_SET_PASSWORD) {
         token->certificate = false;
-        /* Count the new password.  The number wraps around to 1, because 0 means "no password" and
-         * GENERATION_ANY is reserved. */
+        /* `generation` counts the user's passwords, so increment it.  It wraps around to 1, because
+         * 0 means "no password" and GENERATION_ANY is reserved. */
         token->generation = token->generation % (GENERATION_ANY - 1) + 1;
         memcpy(token->salt, edit->salt, sizeof token->salt);
         memcpy(token->digest, edit->digest, sizeof token->digest);

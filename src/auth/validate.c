@@ -1,6 +1,6 @@
-/* validate.c - checks that roles, tokens and their names are well-formed.  It also has the names
- * that the API uses for administrative areas, kinds of access and scopes, and the built-in root
- * role. */
+/* validate.c - checks that roles, tokens and their names are well-formed.  It also defines the
+ * built-in root role, and the names that the API uses for administrative areas, kinds of access and
+ * scopes. */
 #include <holdfast/auth.h>
 #include <holdfast/limits.h>
 #include <holdfast/slice.h>

@@ -150,7 +150,7 @@ int checksums_of_file(const char *file, char sha256[SHA256_TEXT_MAX])
 int checksums_check_trailer(const char *file)
 {
     /* A backup is padded to a multiple of 512 bytes, so the size of the file shows whether a
-     * trailer follows. */
+     * SHA-256 trailer was appended. */
     enum { ALIGNMENT = 512 };
     unsigned char trailer[SHA256_SIZE] = { 0 };
     char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];

@@ -1,8 +1,8 @@
-/* budget.c - counts how much of a shared resource each client holds, and decides who may take more.
- * budget.h explains the rule.
+/* budget.c - counts how much of a shared resource each client holds, and decides whether a client
+ * may take more.  budget.h explains how that is decided.
  *
- * Each client that holds something is in two red-black trees.  One is ordered by client, to look
- * the client up.  The other is ordered by amount, to find the largest holder. */
+ * Each client that holds some of the resource is in two red-black trees.  One tree is ordered by
+ * client, for lookups.  The other is ordered by amount, to find the largest holder. */
 #include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/panic.h>
@@ -10,10 +10,12 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* Anonymous clients are guaranteed 1/8 of the limit, and the overdraft is 1/3 of the limit. */
+/* Anonymous clients are guaranteed 1/8 of the limit.  The overdraft, which is a reserve beyond the
+ * limit for small clients, is 1/3 of the limit. */
 enum { ANONYMOUS_PART = 8, OVERDRAFT_PART = 3 };
 
-/* A client must leave 1/4 of what it holds unused in the overdraft, for smaller clients. */
+/* The overdraft is a reserve beyond the limit.  A client that uses it must leave some of it free
+ * for smaller clients: 1/4 of the amount that the client already holds. */
 enum { LEFT_FOR_OTHERS_PART = 4 };
 
 struct budget_holder {
@@ -55,8 +57,8 @@ static struct budget_pool *pool_of(struct budget *budget, uint64_t client)
     return client & CLIENT_IDENTITY ? &budget->identities : &budget->anonymous;
 }
 
-/* Returns the limit of one pool.  Authenticated clients may use the whole limit of the budget.
- * Anonymous clients get what the authenticated ones leave, but at least their guaranteed part. */
+/* Returns the limit of one pool.  Authenticated clients may use the whole budget.  Anonymous
+ * clients get what the authenticated ones leave, but at least 1/ANONYMOUS_PART of the budget. */
 static uint64_t limit_of(const struct budget *budget, const struct budget_pool *pool)
 {
     uint64_t taken = pool == &budget->anonymous ? MIN(budget->identities.used, budget->limit) : 0;
@@ -68,20 +70,22 @@ void budget_init(struct budget *budget, uint64_t limit)
     *budget = (struct budget){ .limit = limit, .mutex = PTHREAD_MUTEX_INITIALIZER };
 }
 
-/* Returns true if a client that holds `held` may take `amount` more, although that puts the pool
- * above its `limit`.  Only a client that would have at most half as much as the largest holder
- * may. */
+/* Returns true if a client that holds `held` may take `amount` more, even though the pool would
+ * then exceed `limit`.  To qualify, the client must end up with at most half as much as the largest
+ * holder. */
 static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held, uint64_t amount)
 {
     uint64_t most = held_by(RB_MAX(budget_amounts, &pool->amounts));
     if (held + amount > most / 2)
         return false;
     pool->contested = true;
-    /* budget_add accepts any amount, so the largest holder may be above the limit all by itself.
-     * That surplus is left out, so that it does not use up the overdraft of the other clients. */
+    /* The largest holder alone may exceed the limit, because budget_add accepts any amount.  Do not
+     * count that excess, or it would use up the margin above the limit that is meant for smaller
+     * clients. */
     uint64_t used = pool->used - (most > limit ? most - limit : 0);
-    /* A client must leave a part of the overdraft unused, in proportion to what it holds.  So there
-     * is always room for clients that hold less. */
+    /* The overdraft is the allowance above the limit.  A client must leave part of it unused, in
+     * proportion to what the client holds, so that there is always room for clients that hold
+     * less. */
     uint64_t left_for_others = held / LEFT_FOR_OTHERS_PART;
     return used + amount + left_for_others <= limit + limit / OVERDRAFT_PART;
 }

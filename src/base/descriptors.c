@@ -53,15 +53,16 @@ uint64_t descriptors_limit(void)
 void descriptors_reserve(uint64_t n)
 {
     int highest = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, (int)n);
-    /* Duplicating a descriptor to the number `n` has grown the table, so the copy is no longer
-     * needed.  A failure is harmless, because the table then grows on demand. */
+    /* The only purpose of the duplicate was to make the kernel grow its descriptor table to `n`
+     * entries, so close it again.  A failure is harmless, because the table then grows on
+     * demand. */
     if (highest >= 0)
         close(highest);
 }
 
 void descriptors_occupy_standard(void)
 {
-    /* open returns the lowest free descriptor, so it fills the gap at `fd`.  The placeholder is "/"
+    /* open() returns the lowest free descriptor, which is `fd`.  Open "/" as the placeholder,
      * because a container may have no /dev/null. */
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
         if (fcntl(fd, F_GETFD) < 0)

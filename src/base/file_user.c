@@ -1,5 +1,6 @@
-/* file_user.c - switches the user with whose rights a thread accesses files.  Linux keeps this
- * "file system user id" for each thread, separately from the effective user id; see setfsuid(2). */
+/* file_user.c - changes the user id that the kernel checks when a thread accesses files.  Linux
+ * keeps this "file system user id" for each thread, separately from the effective user id; see
+ * setfsuid(2). */
 #include <holdfast/file_user.h>
 
 #include <errno.h>
@@ -11,8 +12,9 @@
 
 /* The user that was passed to file_user_set, or 0 if that function has not been called. */
 static uid_t file_user;
-/* True if that user cannot reach the path given to file_user_set.  The threads then keep root's
- * capability to read files and search directories, which setfsuid would drop. */
+/* True if `file_user` has no permission to reach the path that was given to file_user_set.  The
+ * threads then keep root's capability to read files and search directories, which setfsuid would
+ * otherwise drop. */
 static bool keeps_search;
 static _Thread_local unsigned suspensions;
 

@@ -16,7 +16,8 @@ static unsigned bucket_of(uint64_t value)
     unsigned doubling = highest_bit - STEP_BITS + 1;
     if (doubling > HISTOGRAM_DOUBLINGS)
         return HISTOGRAM_BUCKETS - 1;
-    /* The four bits below the highest one select the bucket within the range. */
+    /* The four bits below the highest set bit select one of the 16 buckets between two powers of
+     * two. */
     unsigned step = (unsigned)(value >> (highest_bit - STEP_BITS)) % HISTOGRAM_STEPS;
     return doubling * HISTOGRAM_STEPS + step;
 }

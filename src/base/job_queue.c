@@ -1,6 +1,8 @@
-/* job_queue.c - implements the queue as a linked list under a mutex.  One condition variable serves
- * all events.  Each change is enclosed in begin_change and end_change, which wake the waiting
- * threads only if the change has set an event that was not set before. */
+/* job_queue.c - implements the job queue as a linked list under a mutex.
+ *
+ * Threads wait for events such as QUEUE_CLOSED, and all events share one condition variable.  Each
+ * change to the queue is enclosed in begin_change and end_change.  These wake the waiting threads
+ * only if the change has set an event that was not set before. */
 #include <holdfast/job_queue.h>
 
 #include <stdlib.h>
@@ -52,8 +54,8 @@ static unsigned begin_change(struct job_queue *queue)
     return events_of(queue);
 }
 
-/* Unlocks the queue.  If an event is set now that was not set in `before`, wakes the waiting
- * threads and returns true. */
+/* Unlocks the queue.  `before` holds the event flags that begin_change returned.  If a new flag has
+ * been set since then, wakes the waiting threads and returns true. */
 static bool end_change(struct job_queue *queue, unsigned before)
 {
     bool is_new = (events_of(queue) & ~before) != 0;

@@ -1,13 +1,13 @@
 /* log.c - formats log lines, and writes each in one piece to standard error.
  *
  * A full pipe or a stalled disk must not block the node.  But standard error cannot be made
- * non-blocking, because other processes share that flag and regular files ignore it.  So a separate
- * thread writes the lines.
+ * non-blocking: O_NONBLOCK would affect other processes too, and regular files ignore it.  So a
+ * separate thread writes the lines.
  *
- * A thread that logs normally waits until its line is written.  That way the log is complete after
- * a crash, and an event appears in the log before its effects are visible.  But all these waits
- * together may take only WAIT_US in each second.  Beyond that, lines collect in a queue, and lines
- * that do not fit into the queue are dropped. */
+ * Normally, a thread that logs a line waits until the line is written.  That way the log is
+ * complete after a crash, and an event appears in the log before its effects are visible.  But
+ * these waits are limited to WAIT_US per second in total.  Beyond that, lines collect in a queue,
+ * and are dropped if the queue is full. */
 #include <holdfast/log.h>
 
 #include "log_json.h"
@@ -37,8 +37,8 @@ static char node_name[80];
 
 static const char *const level_names[] = { "error", "warn", "info", "debug" };
 
-/* Reports that the JSON writer could not allocate memory.  Logging this does not fail in the same
- * way, because the line fits into the writer's built-in buffer. */
+/* Logs that the JSON writer could not allocate memory.  This log line needs no allocation itself,
+ * because it fits into the writer's built-in buffer. */
 static void log_out_of_memory(void)
 {
     log_error("out of memory", "exit=%d", (int)EXIT_STATUS_IO);
@@ -104,8 +104,9 @@ static struct {
     struct job_queue lines;
     pthread_t thread;
     atomic_bool running;
-    /* wait_briefly limits the waiting in each period of one second.  `second_us` is the start of
-     * the current period, and `waited_us` is how long threads have waited during it. */
+    /* A thread that logs may wait for its line to be written, but the total wait in each second is
+     * limited (wait_briefly).  `second_us` is when the current second began, and `waited_us` is the
+     * total wait since then. */
     _Atomic uint64_t second_us, waited_us;
     _Atomic uint64_t dropped;
 } queue;
@@ -158,7 +159,8 @@ static bool wait_until_drained(uint64_t timeout_us)
     return queue.running && job_queue_wait(&queue.lines, QUEUE_DRAINED, timeout_us, NULL) != 0;
 }
 
-/* Waits until the queued lines are written, but only for what is left of WAIT_US in this second. */
+/* Waits until the queued lines are written.  The waits within one second are limited to WAIT_US in
+ * total. */
 static void wait_briefly(void)
 {
     uint64_t now_us = clock_monotonic_us();
@@ -180,8 +182,8 @@ static void queue_line(const char *text, size_t size)
     size_t queued = job_queue_add_record(&queue.lines, slice_of(text, size), QUEUE_BYTES_MAX);
     if (queued == 0)
         queue.dropped++;
-    /* Wait only if this is the only line in the queue.  If older lines are still there, standard
-     * error is slow, and waiting would only delay the caller. */
+    /* Wait for the line to be written only if it is the only one in the queue.  If older lines are
+     * still queued, standard error is slow, and waiting would only delay the caller. */
     else if (queued == size)
         wait_briefly();
 }

@@ -62,7 +62,8 @@ static bool read_pair(const char *format, struct pair *out)
     out->value_end = end;
     if (quoted)
         end++;
-    /* The value is a number if it is exactly one integer conversion, such as %d or %llu. */
+    /* The value is a JSON number if its format consists of a single integer conversion, such as %d
+     * or %llu. */
     out->number = false;
     if (*value == '%') {
         const char *conversion = value + 1 + strspn(value + 1, "hlzj");
@@ -90,8 +91,9 @@ static size_t printed_size(const char *format, size_t size, va_list args)
     return printed > 0 ? (size_t)printed : 0;
 }
 
-/* Adds a member for each pair in `format`.  The values are cut out of `text`, which is the output
- * of printf for `format` and `args`, and may be truncated. */
+/* Adds a JSON member to `line` for each key=value pair in the printf format `format`.  The values
+ * are cut out of `text`, which is what printf has produced from `format` and `args`.  `text` may be
+ * truncated. */
 static void put_pairs(struct json *line, const char *format, va_list args, struct slice text)
 {
     struct pair pair;
@@ -109,8 +111,8 @@ static void put_pairs(struct json *line, const char *format, va_list args, struc
 void log_json(struct json *line, const char *when, const char *level, const char *node,
               const char *sentence, const char *format, va_list args)
 {
-    /* This buffer is larger than a log line.  put_member may shorten one long value, and the values
-     * after that one then still fit into the line, so they must not be cut off here. */
+    /* The buffer is larger than a log line on purpose.  put_member may shorten a long value so that
+     * the later values still fit into the line.  vsnprintf must not have cut those values off. */
     char text[2 * LOG_LINE_MAX];
     va_list copy;
     va_copy(copy, args);

@@ -11,16 +11,16 @@
 #include <stdatomic.h>
 #include <string.h>
 
-/* Each sentence needs one slot, so this must exceed the number of places that call
- * log_recurring. */
+/* Each distinct message ("sentence") needs one slot, so this limit must exceed the number of places
+ * that call log_recurring. */
 enum { SENTENCES_MAX = 64 };
 
 /* One slot for each sentence that log_recurring has logged.  Slots are never freed.  They use
  * atomics instead of a mutex, because a signal handler may log. */
 static struct {
     const char *_Atomic sentence;
-    /* When the sentence was last logged.  It is reset to 0 once the end of the problem is
-     * logged. */
+    /* When the sentence was last logged.  It is reset to 0 when log_ended_recurrences reports that
+     * the problem is over. */
     _Atomic uint64_t logged_ms;
 } slots[SENTENCES_MAX];
 

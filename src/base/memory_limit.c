@@ -12,7 +12,8 @@
 #include <unistd.h>
 
 enum {
-    /* With less memory than this, malloc returns large blocks to the kernel at once. */
+    /* If the process may use less memory than this, malloc is configured to return large freed
+     * blocks to the kernel at once. */
     MEMORY_SCARCE = MEMORY_AMPLE / 4,
     /* malloc gives a block of this size or more its own mapping, which free() unmaps.  The first
      * threshold applies if memory is scarce, and the second otherwise. */
@@ -62,8 +63,8 @@ void memory_set_limit(uint64_t bytes)
          * the kernel at once. */
         mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD_SCARCE);
     } else {
-        /* Keep freed blocks for reuse.  Otherwise the buffer of each batch, and of each page of a
-         * list, would be fresh memory from the kernel, and cause page faults again. */
+        /* Keep freed blocks for reuse.  Otherwise malloc would get fresh memory from the kernel for
+         * every batch and every list response, and each would cause new page faults. */
         mallopt(M_MMAP_THRESHOLD, MMAP_THRESHOLD);
         mallopt(M_TRIM_THRESHOLD, (int)memory_budget(KEPT_FREE_BYTES));
     }
@@ -76,7 +77,8 @@ uint64_t memory_limit(void)
 }
 
 /* Only one thread at a time may call malloc_trim.  If a sanitizer or jemalloc has replaced malloc,
- * the call initializes glibc's unused allocator, and that initialization is not thread-safe. */
+ * glibc's allocator is still uninitialized.  malloc_trim then initializes it, which is not
+ * thread-safe. */
 void memory_trim(void)
 {
 #ifdef __GLIBC__

@@ -34,9 +34,9 @@ static bool is_on_group_volume(const char *path, const struct stat *about)
 
 /* Returns true if the file's mode gives other users more access than a secret should allow.
  *
- * Any mode is accepted on a read-only mount.  Containers get their secrets that way, by default
- * with mode 0644 or 0444, and only the container can see the mount.  The group may read a file that
- * root owns, so that a server that is not root can read its key. */
+ * Any mode is accepted on a read-only mount.  Containers get their secrets on such mounts, by
+ * default with mode 0644 or 0444, and only the container can see the mount.  If root owns the file,
+ * the file's group may read it.  That lets a server that does not run as root read its key. */
 static bool others_have_access(int fd, const char *path, const struct stat *about)
 {
     struct statvfs mount;

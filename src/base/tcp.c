@@ -50,9 +50,10 @@ void tcp_setup_listener(int fd)
     set_option(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, TCP_PROBE_MS);
 }
 
-/* Restores the default cap on the interval of zero-window probes, which tcp_setup_listener has
- * lowered.  After close(), the kernel discards the unsent data as soon as that interval reaches the
- * cap.  With the low cap, a slow reader would lose the end of its response. */
+/* Restores the default cap on the interval between zero-window probes, which tcp_setup_listener has
+ * lowered.  The kernel doubles that interval with each probe.  After close(), it discards the
+ * unsent data as soon as the interval reaches the cap.  So with the low cap, a slow reader would
+ * lose the end of its response. */
 void tcp_prepare_close(int fd)
 {
     set_option(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, LINUX_RTO_MAX_MS);

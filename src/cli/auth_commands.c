@@ -191,8 +191,8 @@ static void print_tokens(cJSON *json)
     client_print_rows(tokens, sizeof names / sizeof names[0], headings, names);
 }
 
-/* Prints a new token.  Only its secret goes to standard output, so that it can be redirected to a
- * file. */
+/* Prints a new token.  Only the token's secret goes to standard output, so that the user can
+ * redirect the secret to a file. */
 static void print_secret(const struct client_flags *flags, const struct holdfast_result *result)
 {
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);

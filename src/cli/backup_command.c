@@ -49,11 +49,11 @@ struct target {
     struct holdfast_snapshot snapshot;
     char node[HOLDFAST_URL_MAX];
     uint64_t written;
-    /* If the snapshot's headers already show that it could never be restored, this text says why.
-     * Otherwise it is NULL. */
+    /* The backup's revision, and the id of the cluster history that the revision belongs to.
+     * verify() sets this field. */
     const char *fault;
-    /* The backup's revision, and the id of the cluster history that it comes from.  verify() sets
-     * it. */
+    /* The backup's revision, and the id of the cluster history to which that revision belongs.
+     * verify() sets this field. */
     struct backup_position position;
     int write_errno; /* The errno of a failed write to the file, or 0. */
     /* True if the download had to start over after part of it went to standard output, which cannot
@@ -67,8 +67,8 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
 {
     struct target *target = arg;
     if (target->file == NULL)
-        /* If bytes were written already, another node's transfer has failed, and the output is
-         * spoiled. */
+        /* Standard output cannot be rewound.  If a failed download from another node has already
+         * written to it, the output is spoiled. */
         target->output_spoiled = target->written > 0;
     else if (ftruncate(target->fd, 0) != 0 || lseek(target->fd, 0, SEEK_SET) != 0)
         target->write_errno = errno;
@@ -78,8 +78,9 @@ static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
     target->written = 0;
     progress_line_clear();
     checksums_reset(target->sums);
-    /* A file is verified completely after the download, but standard output cannot be read back.
-     * So check at least the snapshot's Raft index and term here. */
+    /* A backup file is verified completely after the download, but a backup to standard output
+     * cannot be read back.  In that case, at least check that the snapshot's Raft index and term
+     * are plausible. */
     if (target->file == NULL)
         target->fault = backup_file_check_index(snapshot->index, snapshot->term);
     return target->write_errno == 0 && !target->output_spoiled && target->fault == NULL;
@@ -125,8 +126,8 @@ static void wait_for_lock(int fd, const char *path)
 
 static const struct target *unfinished;
 
-/* Returns true if the path FILE.part still refers to the file that we have open.  Another backup
- * may have renamed or deleted that file. */
+/* Returns true if the temporary path target->part (FILE.part) still refers to the file that we have
+ * open.  Another backup may have renamed or deleted that file. */
 static bool is_part(const struct target *target)
 {
     struct stat opened, named;
@@ -141,8 +142,8 @@ static void remove_part(const struct target *target)
         (void)unlink(target->part);
 }
 
-/* Deletes the unfinished file and exits.  The node needs no message: it drops its snapshot when the
- * connection closes. */
+/* Deletes the partly downloaded backup and exits.  The node need not be told, because it drops its
+ * snapshot when the connection closes. */
 static void on_interrupt(int number)
 {
     remove_part(unfinished);
@@ -262,8 +263,9 @@ static int refuse_copy(const struct target *target, const char *fault)
                         target->node, fault);
 }
 
-/* Opens the downloaded file with the same checks as `holdfast restore`, and stores its revision and
- * cluster history in `target->position`.  Returns the exit status. */
+/* Opens the downloaded file with the same checks as `holdfast restore`.  Stores the backup's
+ * revision, and the id of the cluster history that it belongs to, in `target->position`.  Returns
+ * the exit status. */
 static int verify(struct target *target)
 {
     struct backup_file backup;
@@ -422,8 +424,8 @@ static int back_up_to_file(struct session *session, const char *file,
 
 /* ---- a directory of backups */
 
-/* Prints why the old backups whose entry in `fates` equals `fate` were not deleted, and the `rm`
- * command that removes them. */
+/* Reports the old backups that were kept for the reason `fate`; `fates` has the reason for each
+ * backup.  Prints why they were not deleted, and an `rm` command that removes them. */
 static void report_protected(const char *folder, const struct stored_backup *backups, size_t n,
                              const enum backup_fate *fates, enum backup_fate fate)
 {

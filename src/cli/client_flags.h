@@ -32,10 +32,12 @@ struct lock_wait {
 };
 
 struct client_flags {
-    /* Some flags, such as --at, are parsed directly into this struct.  It lacks the timeout and the
-     * consistency, so pass the complete `session->call` to the library instead. */
+    /* Some flags, such as --at, are parsed directly into `call`.  Do not pass this field to the
+     * library, because it lacks the timeout and the consistency.  Pass `session->call`, which is
+     * complete. */
     struct holdfast_call call;
-    /* The endpoints and credentials.  In the shell, they are given once, when it starts. */
+    /* The endpoints and credentials.  The interactive shell takes them once at startup, not with
+     * each command. */
     struct connect connect;
     /* `json` is true for --output=json.  `output_given` is true for any --output. */
     bool json, output_given;
@@ -54,7 +56,7 @@ struct client_flags {
     bool all; /* True if --all selects every key, instead of one key or a prefix. */
     const char *file;
     const char *backup; /* The backup file that `export` reads instead of a cluster, or NULL. */
-    /* True if `import` accepts a file without the last line, which has the checksum. */
+    /* If true, `import` accepts an export file that lacks its final checksum line. */
     bool partial;
     const char *role; /* The roles for `token create`, separated by commas. */
     uint64_t ttl_ms;
@@ -81,7 +83,7 @@ enum client_flag {
     FLAG_RANGE = 1 << 7,
     FLAG_FILE = 1 << 8,
     FLAG_MEMBER = 1 << 9,
-    FLAG_REPLACE = 1 << 10, /* This group has the flags of `holdfast backup`. */
+    FLAG_REPLACE = 1 << 10, /* The flags of `holdfast backup`, such as --force. */
     FLAG_BENCH = 1 << 11,
     FLAG_TOKEN = 1 << 12,
     FLAG_LOCK = 1 << 13,
@@ -91,7 +93,7 @@ enum client_flag {
     FLAG_AT = 1 << 17,
     FLAG_TO = 1 << 18,
     FLAG_DRY_RUN = 1 << 19,
-    /* This group has --dry-run and --yes, for commands that ask before they act. */
+    /* The flags --dry-run and --yes, for commands that ask for confirmation before they act. */
     FLAG_CONFIRM = 1 << 20,
     FLAG_HISTORY = 1 << 21,
     FLAG_REVERT = 1 << 22,

@@ -1,6 +1,6 @@
 /* confirm.c - shows what a destructive command would do, and asks whether to go ahead.  The command
- * first sends its request as a dry run, and passes the description here.  Without a terminal, only
- * --yes lets the command proceed. */
+ * first sends its request as a dry run, and then passes a description of the effects to
+ * client_confirm.  If there is no terminal to ask on, the command proceeds only with --yes. */
 #include "confirm.h"
 
 #include "output.h"
@@ -45,8 +45,8 @@ int client_confirm(struct session *session, const struct holdfast_result *previe
     client_note(session, preview);
     if (flags->json && flags->dry_run)
         client_print_json(preview);
-    /* Standard output is redirected, so print the description on standard error, where the user
-     * sees the question. */
+    /* If standard output is redirected, print the description on standard error, so that the user
+     * sees it next to the confirmation prompt. */
     else if (asks && !isatty(STDOUT_FILENO))
         fprintf(stderr, "%s\n", text);
     else if (asks || !flags->json)

@@ -73,9 +73,9 @@ static bool is_hung(const struct holdfast_result *info, const char *id)
     return hung;
 }
 
-/* Asks the node at `url` for its status, and adds it to the nodes to defragment.  A node that does
- * not respond is skipped here, after the usual timeout instead of the one hour of a defrag
- * request. */
+/* Asks the node at `url` for its status, and adds the node to those to defragment.  A node that
+ * does not respond is skipped.  The status request finds that out within the usual timeout, whereas
+ * a defrag request would wait for an hour. */
 static void add_target(struct run *run, const struct holdfast_result *info, const char *url)
 {
     struct holdfast_call call = run->session->call;
@@ -179,8 +179,9 @@ static bool defragment(struct run *run, const char *url)
     return true;
 }
 
-/* Defragments the leader if `leader` is true, and otherwise all other nodes.  Returns false if no
- * further node may begin. */
+/* Defragments the leader if `leader` is true, and otherwise all other nodes, one at a time.
+ * Returns false if a node may still be defragmenting after an error, in which case no other node
+ * may start. */
 static bool defragment_group(struct run *run, bool leader)
 {
     for (size_t i = 0; i < run->n; i++)
@@ -195,9 +196,9 @@ static void defragment_all(struct run *run)
         defragment_group(run, true);
 }
 
-/* Chooses the nodes to defragment: all members that have data, or the endpoints with
- * --only-endpoints.  The member list is preferred because the default endpoints may include unused
- * addresses. */
+/* Chooses the nodes to defragment.  With --only-endpoints, these are the endpoints.  Otherwise they
+ * are all members except witnesses, which have no data.  The default is the member list, because
+ * the default endpoints may include addresses where no node runs. */
 static void find_targets(struct run *run, const struct holdfast_result *info)
 {
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];

@@ -7,16 +7,17 @@
 
 #include <signal.h>
 
-/* Adds the four signals to `set`, but leaves out SIGHUP if it is being ignored. */
+/* Adds SIGINT, SIGTERM, SIGHUP and SIGQUIT to `set`, but leaves out SIGHUP if it is being
+ * ignored. */
 void interrupt_add_signals(sigset_t *set);
 
-/* interrupt_catch installs `handler` for these signals, and interrupt_restore puts the previous
- * handlers back.  The calls must not nest. */
+/* interrupt_catch installs `handler` for SIGINT, SIGTERM, SIGHUP and SIGQUIT, and interrupt_restore
+ * puts the previous handlers back.  The calls must not nest. */
 void interrupt_catch(void (*handler)(int number));
 void interrupt_restore(void);
 
-/* Ends the process by the signal `number`, so that its parent sees the cause.  A signal handler may
- * call this function. */
+/* Terminates the process with the signal `number`, so that the parent process sees which signal
+ * ended it.  A signal handler may call this function. */
 _Noreturn void interrupt_exit(int number);
 
 #endif

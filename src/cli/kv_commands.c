@@ -213,9 +213,9 @@ static void print_lines(const struct client_flags *flags, const struct holdfast_
     }
 }
 
-/* Collects the prefixes that a list with --delimiter returns in place of deeper keys.  The JSON
- * output prints them only after the keys of all pages.  arrays[0] gets those that are text, and
- * arrays[1] those that need base64. */
+/* A list with --delimiter returns prefixes in place of deeper keys.  This function saves the page's
+ * prefixes, because the JSON output prints them only after the keys of all pages.  Prefixes that
+ * are text go into arrays[0], and those that need base64 go into arrays[1]. */
 static void keep_prefixes(struct json arrays[2], const struct holdfast_result *page)
 {
     for (size_t i = 0; i < page->n_prefixes; i++) {

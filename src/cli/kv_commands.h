@@ -1,4 +1,5 @@
-/* kv_commands.h - how commands select keys by their arguments and flags. */
+/* kv_commands.h - helpers that turn a CLI command's arguments and flags into the keys that it works
+ * on. */
 #ifndef CLI_KV_COMMANDS_H
 #define CLI_KV_COMMANDS_H
 

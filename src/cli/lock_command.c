@@ -52,11 +52,12 @@ struct lock {
     char token[24];
     atomic_bool lost, revoked;
     pid_t child; /* The process that runs the command, or 0 if there is no command. */
-    /* When the command's processes get SIGKILL.  It is 0 until they have been sent SIGTERM. */
+    /* When to send SIGKILL to the command's processes.  It is 0 until they have been sent
+     * SIGTERM. */
     uint64_t kill_ms;
     bool ended; /* True once `child` has exited.  Its descendants may still run. */
-    /* True if the command died by a signal, or if this process was asked to end.  The command's
-     * remaining processes are then terminated too. */
+    /* True if the command was killed by a signal, or if this process was asked to exit.  In both
+     * cases, any processes that the command has left running are terminated. */
     bool interrupted;
     uint64_t next_report_ms;
     sigset_t signals, mask_before;
@@ -67,9 +68,9 @@ struct lock {
 /* The number of a signal that arrived while we waited for the lock, or 0. */
 static volatile sig_atomic_t cancelled_by;
 
-/* The first signal cancels the wait for the lock, which involves a request to the cluster.  A
- * second signal exits at once.  SIGHUP does not count as a second one, because a closed terminal
- * may send it twice. */
+/* The first signal cancels the wait for the lock.  Cancelling needs a request to the cluster, so a
+ * second signal makes the process exit at once.  SIGHUP never counts as the second signal, because
+ * a closed terminal may send it twice. */
 static void on_interrupt(int number)
 {
     if (cancelled_by != 0 && number != SIGHUP)
@@ -90,7 +91,7 @@ static void on_lock_lost(void *arg, bool revoked)
     struct lock *lock = arg;
     lock->revoked = revoked;
     lock->lost = true;
-    kill(getpid(), SIGCHLD); /* The main thread waits for SIGCHLD in hold(). */
+    kill(getpid(), SIGCHLD); /* Wake the main thread, which waits for SIGCHLD in hold(). */
 }
 
 static void on_retry(void *arg, const char *why)
@@ -102,9 +103,9 @@ static void on_retry(void *arg, const char *why)
     fprintf(stderr, "holdfast: %s; waiting for the cluster\n", why);
 }
 
-/* Checks that the cluster serves a read within --timeout, before we wait for the lock without a
- * limit.  Returns COMMAND_OK unless the cluster is unavailable.  Other errors are ignored here,
- * because the request for the lock will report them. */
+/* Checks that the cluster answers a read within --timeout.  This check comes first because the wait
+ * for the lock has no time limit.  Returns COMMAND_OK unless the cluster is unavailable.  Other
+ * errors are ignored here, because the request for the lock will report them. */
 static int check_cluster(struct session *session, const char *name)
 {
     char prefix[LOCK_NAME_MAX + 2];
@@ -176,8 +177,8 @@ static void *write_line(void *line)
 }
 
 /* Prints the fencing token from a separate thread, because standard output may block, and the main
- * thread must keep watching the lock.  The thread avoids stdio, because exit() would block on
- * flushing it.  Returns false if the thread cannot start. */
+ * thread must keep watching the lock.  The printing thread avoids stdio, because exit() would block
+ * while flushing stdout.  Returns false if the thread cannot start. */
 static bool print_token(const struct lock *lock)
 {
     static char line[sizeof lock->token + 1];
@@ -260,8 +261,8 @@ static size_t find_descendants(pid_t *found, size_t max)
     return n;
 }
 
-/* Sends `signal` to all descendants of this process but `except`, and returns how many it reached.
- * With signal 0, it only counts them. */
+/* Sends `signal` to every descendant of this process other than the pid `except`.  Returns the
+ * number of processes signalled.  Pass signal 0 to only count them. */
 static size_t descendants_signal(int signal, pid_t except)
 {
     static pid_t found[FOUND_MAX];
@@ -320,14 +321,14 @@ static bool has_ended(struct lock *lock, int *status)
 
 static void signal_all(const struct lock *lock, int signal)
 {
-    /* Signal the command before its children.  If it is a shell and a child died first, it would go
-     * on to run its next line. */
+    /* Signal the command before its children.  If the command is a shell script and its child died
+     * first, the shell would go on to run the next line. */
     kill(lock->child, signal);
     descendants_signal(signal, lock->child);
 }
 
-/* Ends the processes that the command leaves behind when it was interrupted or the lock is lost.
- * They get SIGTERM, and SIGKILL at `lock->kill_ms`. */
+/* Ends any processes that the user's command has left running, after an interrupt or the loss of
+ * the lock.  They get SIGTERM first, and SIGKILL at the time `lock->kill_ms`. */
 static void end_descendants(struct lock *lock)
 {
     int status;
@@ -347,9 +348,9 @@ static void end_descendants(struct lock *lock)
     }
 }
 
-/* If the lock is lost, sends SIGTERM to the command's processes, and SIGKILL once their time is up.
+/* If the lock is lost, sends SIGTERM to the command's processes, and SIGKILL after a grace period.
  * Returns how many milliseconds may pass before the next call.  Returns 0 if the caller must stop
- * waiting, because the command was killed or there is none. */
+ * waiting, because the command was killed or no command is running. */
 static uint64_t stop_command_if_lost(struct lock *lock)
 {
     if (!lock->lost)
@@ -379,7 +380,8 @@ static void suspend(struct lock *lock, int signal)
     if (lock->child == 0 || lock->lost)
         return;
     kill(lock->child, SIGSTOP);
-    /* Repeat until the count is stable, because a process may have forked before it was stopped. */
+    /* Stop all descendants.  A process may fork just before it is stopped, so repeat until the
+     * number of descendants no longer changes. */
     size_t stopped = 0, stopped_before;
     do {
         stopped_before = stopped;
@@ -436,9 +438,10 @@ static void on_alarm(int number)
     (void)number;
 }
 
-/* Reports that the lock is lost, and exits.  If there is no command, our exit is what tells the
- * user of the lock to stop, so it must not be delayed.  A timer therefore interrupts the message if
- * standard error blocks, and the lease is left to expire instead of being revoked. */
+/* Reports that the lock is lost, and exits.  If no child command was given, the lock's user learns
+ * of the loss only from this process's exit, so the exit must not be delayed.  A timer therefore
+ * interrupts the message if standard error blocks, and the lease is left to expire instead of being
+ * revoked. */
 static _Noreturn void exit_lost(const struct lock *lock)
 {
     const struct timeval tick = { .tv_usec = POLL_MS * 1000 };

@@ -204,8 +204,9 @@ static bool may_take_value(const char *word)
     return word[0] == '-' && value == NULL && (flag == NULL || flag->argument != NULL);
 }
 
-/* Handles a command that follows its flags, as in `holdfast --endpoints=db1 get a`, by moving the
- * command's name to the front.  Other words are skipped if they may be a flag's value. */
+/* Runs a command whose name comes after its flags, as in `holdfast --endpoints=db1 get a`, by
+ * moving the name to the front.  The search for the name skips the flags, and any other word that
+ * may be a flag's value. */
 static int run_command_after_flags(int argc, char **argv)
 {
     for (int i = 1; i < argc; i++) {
@@ -220,8 +221,8 @@ static int run_command_after_flags(int argc, char **argv)
         if (word[0] != '-' && !may_take_value(argv[i - 1]))
             return unknown_command(word, argv[i + 1]);
     }
-    /* There are flags but no command.  They may come from etcd's service file, with only the
-     * program replaced by holdfast, so explain any etcd flags among them. */
+    /* There are flags but no command.  The user may have taken etcd's service file and only changed
+     * the program's name to holdfast, so explain any etcd flags among the arguments. */
     etcd_settings_explain_flags(argc, argv);
     return usage_error(
         "a command is required: holdfast server, holdfast demo, ...; see: holdfast help");
@@ -267,7 +268,8 @@ static void reset_inherited_state(void)
     descriptors_occupy_standard();
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    /* While SIGCHLD is ignored, `holdfast lock` would never learn that its child has ended. */
+    /* The parent may have left SIGCHLD ignored.  `holdfast lock` would then never learn that its
+     * child has ended. */
     signal(SIGCHLD, SIG_DFL);
 }
 
@@ -276,8 +278,8 @@ int main(int argc, char **argv)
     reset_inherited_state();
     /* A write to a closed socket or pipe should fail with EPIPE instead of killing the process. */
     signal(SIGPIPE, SIG_IGN);
-    /* Likewise, a write beyond the file size limit (ulimit -f) should fail with an error that we
-     * can explain. */
+    /* A write beyond the file size limit (ulimit -f) should not kill the process, but fail with an
+     * error that we can explain. */
     signal(SIGXFSZ, SIG_IGN);
     log_detect_journal();
     mapped_files_watch();

@@ -48,9 +48,9 @@ static bool is_unreachable(const cJSON *status, const cJSON *member)
     return false;
 }
 
-/* Sets each member's "health" when no leader has answered.  Only a leader judges health, but any
- * node knows which members it cannot connect to.  Those are shown as "down", and the others as
- * "unknown". */
+/* Fills in each member's "health" if no leader has answered.  Normally only the leader reports
+ * health, but any node knows which members it cannot connect to.  The members that `node` cannot
+ * connect to are shown as "down", and the others as "unknown". */
 static void fill_health(struct session *session, const char *node, cJSON *members)
 {
     struct holdfast_call call = session->call;
@@ -85,7 +85,7 @@ int client_show_members(struct session *session, struct holdfast_result *result,
 }
 
 /* Returns true if only one member with data is left after a membership change.  The response in
- * `result` lists the new members. */
+ * `result` lists the members as they are after the change. */
 static bool leaves_one_copy(const struct holdfast_result *result)
 {
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size), *member;
@@ -125,8 +125,9 @@ static cJSON *body_of(const char *name, const char *value, bool learner)
 }
 
 /* Writes to `out` the command line with which the operator starts the new member.  If this client
- * needed TLS or a token, the text also asks for the other members' security settings.  Without
- * them, the new node would serve all data to anyone. */
+ * uses TLS or a token, the text also tells the operator to give the new member the same security
+ * settings as the other members.  Without those settings, the new node would serve all data to
+ * anyone. */
 static void format_start_command(struct session *session, const char *raft_addr, char *out,
                                  size_t size)
 {

@@ -9,8 +9,9 @@
 #include <cjson/cJSON.h>
 
 /* Prints a response that has a "members" array, as client_show_parsed does.  Normally the leader
- * supplies each member's "health".  If no leader answered, this function warns, and fills in "down"
- * or "unknown" from the links of the node that did answer. */
+ * supplies each member's "health".  If a node other than the leader has answered, this function
+ * prints a warning.  It then shows the members that this node cannot reach as "down", and the rest
+ * as "unknown". */
 int client_show_members(struct session *session, struct holdfast_result *result,
                         void (*print)(cJSON *json));
 

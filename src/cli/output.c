@@ -209,7 +209,8 @@ int client_show_document(struct session *session, const char *path, void (*print
  * {"kvs":[A,B],"more":true}, that is A,B. */
 static struct holdfast_bytes items_of(struct holdfast_bytes json)
 {
-    enum { ARRAY_DEPTH = 2 }; /* The page's own object is at depth 1. */
+    /* The nesting depth inside the array.  The enclosing JSON object is at depth 1. */
+    enum { ARRAY_DEPTH = 2 };
     const char *p = json.data, *end = p + json.size, *begin = NULL;
     bool quoted = false;
     int depth = 0;
@@ -270,8 +271,9 @@ bool pager_next(struct session *session, struct pager *pager)
     if (next->error != HOLDFAST_OK) {
         bool compacted_meanwhile =
             next->error == HOLDFAST_COMPACTED && last != NULL && pager->range != NULL;
-        /* If the JSON document has begun, the error must not be printed into it.  The caller closes
-         * the document with "more":true instead. */
+        /* If earlier pages have been printed as JSON, an error object would corrupt that unfinished
+         * document.  So report the error as text.  The caller then closes the document with
+         * "more":true. */
         if (pager->in_document)
             session->flags.json = false;
         pager->status = client_fail_with(session, next,

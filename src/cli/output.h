@@ -31,7 +31,8 @@ enum command_status client_status_of(const struct holdfast_result *result);
 int client_fail(struct session *session, struct holdfast_result *result);
 /* Like client_fail, but prints `hint` instead of the usual advice for the error. */
 int client_fail_with(struct session *session, struct holdfast_result *result, const char *hint);
-/* Updates the node that the shell's prompt shows, from the leader or node in `result`. */
+/* Sets the address that the shell's prompt shows.  This is the leader's address if `result` names a
+ * leader, and otherwise the address of the node that answered. */
 void client_note(struct session *session, const struct holdfast_result *result);
 typedef void client_print_fn(const struct client_flags *flags,
                              const struct holdfast_result *result);
@@ -48,8 +49,9 @@ int client_show_document(struct session *session, const char *path, void (*print
 
 /* Prints the body of the response unchanged, and ends it with a newline if it has none. */
 void client_print_json(const struct holdfast_result *result);
-/* Fetches a list of keys or a history page after page, up to --limit.  With --output=json, it also
- * prints the pages as one JSON document while they arrive, so only one page is in memory. */
+/* Fetches a list of keys or of past changes, one page at a time, up to --limit.  With
+ * --output=json, the pager also prints each page as it arrives, as part of one JSON document.  So
+ * only one page is in memory at a time. */
 struct pager {
     /* The caller sets either `range` to list keys, or `history` to list changes. */
     struct holdfast_range *range;
@@ -67,8 +69,8 @@ struct pager {
 /* Fetches the next page into `pager->page`.  Returns false when there are no more pages.  After an
  * error, it prints the error, stores the exit status in `pager->status`, and returns false too. */
 bool pager_next(struct session *session, struct pager *pager);
-/* Closes the array of the JSON document, and prints members such as "count" and "revision".  The
- * caller may add members, and prints the closing brace. */
+/* Closes the array of items in the JSON output, and prints the fields that follow it, such as
+ * "count" and "revision".  The caller may add more fields, and must print the closing brace. */
 void pager_print_end(const struct pager *pager);
 /* Prints bytes so that they are safe on a terminal.  Control characters and invalid UTF-8 become
  * escapes such as \n, \t and \x1b.  If `percent` is true, the bytes are percent-encoded instead. */

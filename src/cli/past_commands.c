@@ -1,5 +1,5 @@
-/* past_commands.c - the commands history, which lists old versions of keys, and compact, which
- * discards them.  This file also prints the "to undo: ..." line that follows a delete or a
+/* past_commands.c - `holdfast history`, which lists old versions of keys, and `holdfast compact`,
+ * which discards them.  This file also prints the "to undo: ..." line that follows a delete or a
  * revert. */
 #include "past_commands.h"
 

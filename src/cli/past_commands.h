@@ -10,7 +10,7 @@
  * nothing unless the output is text on a terminal. */
 void client_print_undo(const struct session *session, struct holdfast_bytes key_or_prefix,
                        uint64_t revision);
-/* Prints the error that the history has no such key, and returns the exit status. */
+/* Prints an error that says the key does not appear in the history, and returns the exit status. */
 int client_no_history(void);
 
 #endif

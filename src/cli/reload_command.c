@@ -46,8 +46,8 @@ int client_reload(struct session *session, int argc, char **argv)
     cJSON *nodes = cJSON_CreateArray();
     int status = COMMAND_OK;
     (void)argc, (void)argv;
-    /* The result is not needed.  The call makes the library learn all members for
-     * holdfast_nodes. */
+    /* Discard the result.  The call only makes the library learn all members, so that
+     * holdfast_nodes lists them. */
     holdfast_result_free(holdfast_info(session->db, &call));
     size_t n = holdfast_nodes(session->db, urls, HOLDFAST_NODES_MAX);
     for (size_t i = 0; i < n && i < HOLDFAST_NODES_MAX; i++) {

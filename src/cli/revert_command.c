@@ -18,10 +18,11 @@
 #include <stdio.h>
 
 enum {
-    /* The preview names at most this many keys to put, and as many to delete. */
+    /* The preview lists at most this many keys that the revert would put, and at most this many
+     * that it would delete. */
     CHANGED_SHOWN_MAX = 10,
-    /* The timeout of the real revert, unless --timeout is given.  It is long because a revert may
-     * write gigabytes. */
+    /* The default timeout for applying the revert, as opposed to previewing it.  --timeout
+     * overrides it.  It is long because a revert may write gigabytes. */
     APPLY_TIMEOUT_MS = 60 * 1000,
 };
 
@@ -77,9 +78,9 @@ static void print_reverted(const struct client_flags *flags, const struct holdfa
             reverted->to);
 }
 
-/* Ends a revert whose preview found nothing to change, frees `preview`, and returns the exit
- * status.  That is a success, unless the user named a single `key` that was skipped or has no
- * history.  A key without a history was probably mistyped, or is a prefix without --prefix. */
+/* Ends a revert whose preview found nothing to change, and frees `preview`.  Returns the exit
+ * status.  The command succeeds, unless the user named a single `key` that was skipped or has no
+ * history.  A key without a history was probably mistyped, or was meant as a prefix. */
 static int finish_unchanged(struct session *session, struct holdfast_bytes key,
                             struct holdfast_result *preview)
 {
@@ -147,8 +148,8 @@ int client_revert(struct session *session, int argc, char **argv)
     if (preview->reverted->put + preview->deleted == 0)
         return finish_unchanged(session, revert.key, preview);
     describe_preview(flags, preview->reverted, text, sizeof text);
-    /* Revert to the revision of the preview, not to --to again.  An age such as 15m would name a
-     * later revision by the time the user has confirmed. */
+    /* Use the target revision that the preview reported, instead of resolving --to again.  An age
+     * such as 15m would name a later revision by the time the user has confirmed. */
     snprintf(to, sizeof to, "%" PRIu64, preview->reverted->to);
     revert.to = to;
     revert.dry_run = false;

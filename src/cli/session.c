@@ -1,6 +1,6 @@
-/* session.c - finds a client command by its name, parses its flags, and runs it.  A command from
- * the command line gets a connection to the cluster of its own.  The commands of a shell share the
- * shell's connection. */
+/* session.c - finds a client command by its name, parses its flags, and runs it.  A command given
+ * on the command line opens its own connection to the cluster.  Commands typed into `holdfast
+ * shell` share the shell's connection. */
 #include "session.h"
 
 #include <holdfast/command_line.h>

@@ -47,9 +47,9 @@ struct client_command {
 /* Returns the entry of `commands` with this name, or NULL if there is none. */
 const struct client_command *client_command_find(const struct client_command *commands,
                                                  const char *name);
-/* Suggests our equivalent of a command from another store, such as "delete" for "rm".  `next` is
- * the word after `word`, or NULL, for commands of two words such as "snapshot save".  Returns NULL
- * if there is no suggestion. */
+/* Suggests the Holdfast equivalent of another store's command `word`, such as "delete" for "rm".
+ * Some commands have two words, such as "snapshot save", so `next` is the following word, or NULL.
+ * Returns NULL if there is no suggestion. */
 const char *client_command_meant(const char *word, const char *next);
 /* Parses the command's flags, runs it, and returns its exit status.  argv[0] is the command's name.
  * Outside the shell, this function also opens and closes `session->db`. */

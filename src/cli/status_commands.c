@@ -26,14 +26,15 @@ enum { NODE_TIMEOUT_MS = 1500 };
 
 struct status_table {
     bool json;
-    /* The cluster's list of members, or NULL if it is not known or must not be used. */
+    /* The cluster's list of members.  NULL if the list is not known, or if the command may contact
+     * only the given endpoints. */
     const struct holdfast_result *info;
     /* One JSON object for each line of the text table.  It stays empty with --output=json. */
     cJSON *rows;
     char seen[HOLDFAST_NODES_MAX][32]; /* The ids of the nodes that are already in the output. */
     size_t n_seen;
-    /* While a new cluster has not started yet, the Raft addresses of the members that it still
-     * waits for, as one node reported them.  Otherwise NULL. */
+    /* The Raft addresses of the initial members that a new cluster is still waiting for, as
+     * reported by one node.  NULL if the cluster has already started. */
     cJSON *waiting_for;
     /* True if a witness refused our request.  The witness is running, but it stores no data, so it
      * cannot check our token. */
@@ -76,7 +77,7 @@ static void add_status(struct status_table *status_table, const char *address,
     const cJSON *fetch = tree_get(row, "snapshot_fetch");
     const cJSON *percent = tree_get(fetch, "percent");
     char state[24];
-    /* The node is downloading a snapshot from the leader, so show the progress as its state. */
+    /* If the node is downloading a snapshot from the leader, show the progress as its state. */
     if (cJSON_IsNumber(percent)) {
         snprintf(state, sizeof state, "fetching %.0f%%", percent->valuedouble);
         tree_set_text(row, "state", state);
@@ -92,10 +93,10 @@ static void add_status(struct status_table *status_table, const char *address,
     cJSON_AddItemToArray(status_table->rows, row);
 }
 
-/* Returns true if `member` is running and waits for the other members of a new cluster.  We cannot
- * ask it directly, because members announce their HTTP addresses through the Raft log, which has
- * not started.  So a member counts as running if it is not among those that the cluster waits
- * for. */
+/* Returns true if `member` is running, and is waiting for the other members of a new cluster.  We
+ * cannot ask the member, because its HTTP address is unknown: members announce that address through
+ * the Raft log, which is still empty.  So a member counts as running unless table->waiting_for
+ * lists it as missing. */
 static bool is_waiting(const struct status_table *table, const struct holdfast_member *member)
 {
     const cJSON *item;
@@ -150,8 +151,9 @@ static void query_node(struct session *session, const char *url, struct status_t
     struct holdfast_result *result = holdfast_status(session->db, &call);
     if (result->error != HOLDFAST_OK) {
         status_table->witness_refused |= strcmp(result->code, "witness") == 0;
-        /* If the members are known, client_status lists the unreachable ones later.  An endpoint
-         * that is not a member is then left out. */
+        /* If the member list is known, client_status adds the unreachable members to the table
+         * later, and leaves out endpoints that are not members.  Without the list, add this
+         * endpoint now. */
         if (status_table->info == NULL)
             add_unreachable(status_table, NULL, address);
     } else if (mark_listed(status_table, result->status->id)) {
@@ -206,8 +208,9 @@ int client_status(struct session *session, int argc, char **argv)
     (void)argc, (void)argv;
     if (session->call.timeout_ms == 0 || session->call.timeout_ms > NODE_TIMEOUT_MS)
         session->call.timeout_ms = NODE_TIMEOUT_MS;
-    /* This call also makes the library learn the members that are not among the endpoints.  With
-     * --only-endpoints we may not contact those, so they must not be listed as unreachable. */
+    /* As a side effect, holdfast_info makes the library learn all members, even those that are not
+     * among the endpoints.  With --only-endpoints we may not contact the additional members.  The
+     * member list is then ignored, so that they are not shown as unreachable. */
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     if (client_is_refused(info) || connect_is_foreign(info))
         return client_fail(session, info);
@@ -303,7 +306,7 @@ int client_health(struct session *session, int argc, char **argv)
     cJSON *json = cJSON_ParseWithLength(result->json.data, result->json.size);
     const cJSON *healthy = tree_get(json, "healthy");
     int status = cJSON_IsTrue(healthy) ? COMMAND_OK : COMMAND_NO_CLUSTER;
-    /* The response has no "healthy", so it comes from another server.  For example, etcd also
+    /* A response without the member "healthy" does not come from Holdfast.  For example, etcd also
      * serves /health. */
     if (healthy == NULL)
         fprintf(stderr, "holdfast: %s answered %d with something that is not Holdfast's; %s\n",

@@ -1,7 +1,8 @@
-/* upgrade_command.c - holdfast upgrade: shows how far a rolling upgrade is, and finalizes it.
+/* upgrade_command.c - `holdfast upgrade` shows the progress of a rolling upgrade, and finalizes the
+ * upgrade.
  *
- * The cluster version says which formats the nodes may use.  Until `finalize` raises it, each node
- * can still go back to the old program. */
+ * The cluster version determines which formats the nodes may use.  Until `holdfast upgrade
+ * finalize` raises that version, each node can still be downgraded to the old program. */
 #include "client_flags.h"
 #include "commands.h"
 #include "confirm.h"
@@ -16,8 +17,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Adds to each of the JSON `members` the release of Holdfast that it runs, as "program".  Only a
- * node itself knows its release, so each node is asked for its status. */
+/* Adds a field "program" to each object in the JSON array `members`, with the Holdfast release that
+ * the member runs.  Only a node itself knows its release, so each node is asked for its status. */
 static void add_programs(struct session *session, cJSON *members)
 {
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];
@@ -61,9 +62,9 @@ static void print_finalized(cJSON *json)
     printf("the cluster version is %s\n", CELL(json, "cluster_version"));
 }
 
-/* Asks for confirmation, and then requests that the cluster version be raised.  `preview` is the
- * response of GET /cluster/info, and `info` is its parsed form.  They only supply the text of the
- * question: the leader decides whether the upgrade can be finalized. */
+/* Asks the user for confirmation, and then requests that the cluster version be raised.  `preview`
+ * is the response to GET /cluster/info, and `info` is its parsed form.  They are used only to word
+ * the confirmation prompt.  The leader decides whether the upgrade can be finalized. */
 static int finalize(struct session *session, const struct holdfast_result *preview,
                     const cJSON *info)
 {

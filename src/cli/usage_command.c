@@ -19,9 +19,9 @@
 
 enum { USAGE_TIMEOUT_MS = 60 * 1000 };
 
-/* Returns the bytes of the member `name`, or else of its base64 form, such as "key_b64" for "key".
- * Base64 is decoded in place, so call this only once for each member.  The size is 0 if the object
- * has neither form. */
+/* Returns the bytes of the JSON field `name`.  If that field is absent, decodes its base64 variant,
+ * such as "key_b64" for "key".  Decoding is done in place, so call this only once for each field.
+ * The size is 0 if the object has neither field. */
 static struct holdfast_bytes take_bytes(cJSON *object, const char *name)
 {
     char encoded[16];

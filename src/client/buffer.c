@@ -164,7 +164,8 @@ void buffer_json_bytes(struct buffer *buffer, const char *name, struct holdfast_
 
 void wipe_secret(void *secret, size_t size)
 {
-    /* The compiler cannot know what a volatile pointer calls, so it must keep the call. */
+    /* A plain memset could be optimized away.  The compiler cannot know which function a volatile
+     * pointer calls, so it must keep this call. */
     static void *(*const volatile fill)(void *, int, size_t) = memset;
     fill(secret, 0, size);
 }

@@ -11,8 +11,8 @@
 uint64_t monotonic_ms(void)
 {
     struct timespec now;
-    /* CLOCK_BOOTTIME keeps running while this machine is suspended.  A lease expires in the cluster
-     * during that time, so our clock must count it too. */
+    /* CLOCK_BOOTTIME keeps running while this machine is suspended.  A lease keeps running out in
+     * the cluster during a suspension, so our clock must count that time too. */
     clock_gettime(CLOCK_BOOTTIME, &now);
     return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }

@@ -1,6 +1,6 @@
-/* curl_handles.c - creates and frees the libcurl handles of a connection.  Forks are held off
- * meanwhile, because libcurl may take locks of the TLS library that a child would inherit
- * locked. */
+/* curl_handles.c - creates and frees the libcurl handles of a connection.  While it does so, fork()
+ * in other threads has to wait.  libcurl may hold locks of the TLS library, and in a child process
+ * those would stay locked forever. */
 #include "curl_handles.h"
 
 #include "fork.h"

@@ -5,8 +5,8 @@
 #include <curl/curl.h>
 #include <stdint.h>
 
-/* The libcurl handles that one call uses at a time.  They keep sockets to several nodes open
- * between calls. */
+/* A set of libcurl handles, which only one library call uses at a time.  The handles keep sockets
+ * to several nodes open between calls. */
 struct connection {
     CURL *curl;
     CURLM *multi; /* libcurl keeps the open sockets in this multi handle. */

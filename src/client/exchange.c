@@ -24,12 +24,12 @@ enum {
     /* A socket that was idle for longer than this is not reused.  The limit is below the nodes' own
      * idle timeout, so that a node does not close a socket just as we send on it. */
     CONNECTION_AGE_MAX_S = 20,
-    /* The timeout that we ask of a node is at least this much shorter than our own, unless our own
-     * is very short. */
+    /* Each request passes the node a timeout that is at least this much shorter than the client's
+     * own.  If the client's timeout is very short, the margin is half of it instead. */
     MARGIN_MIN_MS = 50,
 };
 
-/* A longer Retry-After header is treated as this long. */
+/* If a Retry-After header asks for a longer wait, the wait is capped at this many seconds. */
 enum { RETRY_AFTER_MAX_S = 3600 };
 
 /* The state that libcurl's callbacks share during one exchange. */
@@ -40,7 +40,7 @@ struct sending {
     const struct cancel *cancel;
     const struct holdfast_sink *sink;
     size_t answer_max;
-    unsigned sends_begun; /* How many times libcurl was about to send the request. */
+    unsigned sends_begun; /* How many times libcurl has begun to send the request. */
     bool too_big;
     /* True if libcurl wanted to resolve the host name, because it had no open connection to
      * reuse. */
@@ -78,8 +78,9 @@ static bool is_for_sink(const struct sending *sending)
     return status == 200;
 }
 
-/* Passes a piece of the body to the application.  Its callbacks may fork, so forks are allowed
- * meanwhile, and a child stops the transfer.  Returns 0 to make libcurl abort. */
+/* Passes a piece of the response body to the application's callbacks.  The callbacks may call
+ * fork(), so forking is allowed while they run.  If a callback returns in the child process, the
+ * child stops the transfer.  Returns 0 to make libcurl abort. */
 static size_t write_to_sink(struct sending *sending, const char *data, size_t size)
 {
     const struct holdfast_sink *sink = sending->sink;
@@ -289,9 +290,10 @@ static CURLcode transfer(struct sending *sending)
     return fork_perform(sending->connection->multi, sending->curl, sending->cancel);
 }
 
-/* Runs the transfer, and looks up the node's host name ourselves instead of through libcurl
- * (resolve.c says why).  The first try succeeds only over an open connection: on_lookup aborts it
- * if libcurl needs an address.  We then resolve the name, and try again with the addresses. */
+/* Runs the transfer, but resolves the node's host name without libcurl (resolve.c says why).  The
+ * first attempt can only reuse an open connection, because on_lookup aborts the attempt if libcurl
+ * needs an address.  In that case we resolve the name, and try again with the resulting
+ * addresses. */
 static CURLcode perform(const char *node, struct sending *sending)
 {
     struct exchange *out = sending->exchange;
@@ -303,8 +305,9 @@ static CURLcode perform(const char *node, struct sending *sending)
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_FUNCTION, on_lookup);
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_DATA, sending);
     CURLcode code = forget != NULL ? transfer(sending) : CURLE_OUT_OF_MEMORY;
-    /* A reused connection broke after the request was sent, and libcurl wanted a new connection to
-     * send it again.  The request must not be repeated here. */
+    /* If sending had already begun, a reused connection broke, and libcurl wanted a new connection
+     * to send the request again.  The server may have received the request, so do not repeat it
+     * here. */
     if (sending->needs_lookup && sending->sends_begun > 0) {
         snprintf(out->error, sizeof(out->error), "connection closed");
     } else if (sending->needs_lookup) {
@@ -353,8 +356,8 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms);
-    /* This parameter can begin with `&`, because a request with an idempotency key is a write, and
-     * each write has already got ?timeout= above. */
+    /* The URL already has a query here, so `&` is right: only writes have an idempotency key, and
+     * every write got the timeout parameter above. */
     if (request->key != NULL)
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {
@@ -364,9 +367,9 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
             curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
         } else {
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-            /* A download or a watch has no total timeout, and fails only after a long silence.  A
-             * node may be silent for the call's whole timeout while it serves other backups
-             * first. */
+            /* A download or a watch has no total timeout, and fails only after a long silence.
+             * Allow a silence at least as long as the call's timeout, because a node may be serving
+             * other backups first. */
             long wait_s = timeout_ms / 1000;
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME,
                              wait_s > SILENCE_MAX_S ? wait_s : SILENCE_MAX_S);

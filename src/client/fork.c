@@ -24,8 +24,9 @@
 /* A waiting transfer checks at least this often whether it was cancelled. */
 enum { POLL_MS = 1000 };
 
-/* Threads hold the read lock of `in_curl` while they are inside libcurl, and a fork takes the write
- * lock.  The fork holds `gate` while it waits, so that new readers cannot starve it. */
+/* These two locks keep a fork from happening while a thread is inside libcurl.  Threads hold
+ * `in_curl` for reading while they are inside libcurl, and the forking thread locks it for writing.
+ * The forking thread holds `gate` while it waits, so that new readers cannot starve it. */
 static pthread_mutex_t gate = PTHREAD_MUTEX_INITIALIZER;
 static pthread_rwlock_t in_curl = PTHREAD_RWLOCK_INITIALIZER;
 /* Counts the forks that led to this process.  It needs no lock, because only a new child changes
@@ -37,8 +38,8 @@ static struct connection *abandoned;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Protects `handles` and `sockets`. */
 static struct holdfast *handles;
-/* Has one byte for each file descriptor, which is 1 if the descriptor is a socket of this
- * library. */
+/* One byte for each file descriptor.  The byte is 1 if the descriptor is one of this library's
+ * sockets. */
 static struct buffer sockets;
 
 static void before_fork(void)
@@ -64,8 +65,9 @@ static void in_parent(void)
     pthread_rwlock_unlock(&in_curl);
 }
 
-/* Replaces the socket `fd` by an unconnected one.  Setting FD_CLOEXEC late is safe: the new child
- * has only this thread, so no exec can happen in between. */
+/* In the child after a fork, replaces the socket `fd` by an unconnected socket.  FD_CLOEXEC need
+ * not be set atomically: the child has only this thread, so no exec can happen before the flag is
+ * set. */
 static void disconnect(int fd)
 {
     close(fd); /* Close first, in case the process has no free descriptor for the new socket. */
@@ -93,8 +95,8 @@ static void in_child(void)
             abandoned = idle;
         }
         db->n_idle = 0;
-        /* The parent tells the cluster which idempotency keys it may forget, so the child drops its
-         * copy of that list. */
+        /* Drop the child's copy of the list of finished idempotency keys.  The parent will report
+         * those keys to the cluster. */
         db->n_done = 0;
     }
     unlock_handles();

@@ -1,4 +1,5 @@
-/* fork.h - keeps the library usable in the child of a fork(2), and harmless to the parent. */
+/* fork.h - lets a child process keep using the library after fork(2), without disturbing the
+ * parent's connections. */
 #ifndef CLIENT_FORK_H
 #define CLIENT_FORK_H
 

@@ -10,8 +10,9 @@
 enum {
     TOKEN_MAX = 1024,
     OWN_KEY_SIZE = 32, /* The length of the idempotency keys that the library generates. */
-    /* At most this many idempotency keys of finished writes wait until a later write tells the
-     * cluster to forget them.  Further keys are left to expire in the cluster. */
+    /* When a write has finished, its idempotency key is queued, and a later write tells the cluster
+     * to forget the key.  The queue holds at most this many keys.  Further keys are left to expire
+     * in the cluster. */
     DONE_MAX = 256,
 };
 
@@ -26,8 +27,8 @@ struct holdfast {
     uint64_t learn_at_ms;
     /* The token for the Authorization header, or "" if there is none. */
     char token[TOKEN_MAX + 1];
-    /* The idempotency keys of finished writes.  Later writes send them in the Idempotency-Done
-     * header, so that the cluster can forget them. */
+    /* The idempotency keys of finished writes.  A later write lists these keys in its
+     * Idempotency-Done header, so that the cluster can drop the stored results. */
     char done[DONE_MAX][OWN_KEY_SIZE + 1];
     uint32_t n_done;
 

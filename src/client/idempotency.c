@@ -1,10 +1,10 @@
-/* idempotency.c - the idempotency key that makes it safe to send a write again.
+/* idempotency.c - manages the idempotency keys that make it safe to send a write again.
  *
- * The cluster stores the result of a write under its key, and answers a repeated write with that
- * result.  Stored keys take space, so the library tells the cluster which of its generated keys can
- * be forgotten, in the Idempotency-Done header of a later write.  It does so only if every attempt
- * with that key was answered.  An attempt that is still in flight must find the key, or it would be
- * applied a second time. */
+ * The cluster stores the result of a write under the write's idempotency key, and answers a
+ * repeated write with that result.  Stored results take space.  So the library lists the generated
+ * keys that it no longer needs in the Idempotency-Done header of a later write.  It lists a key
+ * only after every attempt with that key was answered.  Otherwise an attempt that is still in
+ * flight would find no stored result, and would be applied a second time. */
 #include "idempotency.h"
 
 #include "buffer.h"
@@ -15,12 +15,12 @@
 #include <string.h>
 
 enum {
-    /* At first, the cluster is asked to keep a generated key only for the call's timeout plus this
-     * margin.  A short-lived process exits before it can release its keys, so they should expire
-     * soon. */
+    /* A generated idempotency key is kept by the cluster for the call's timeout plus this margin,
+     * unless the write's outcome becomes unknown.  The time is short because a short-lived process
+     * exits before it can tell the cluster to forget its keys. */
     WINDOW_SLACK_S = 5 * 60,
-    /* Asks the cluster to keep a key for as long as it can.  The node's --idempotency-window
-     * shortens this time. */
+    /* The retention time that the client requests when an idempotency key should be kept as long as
+     * possible.  The node caps it at its --idempotency-window. */
     WINDOW_FULL_S = 7 * 24 * 3600,
 };
 
@@ -51,8 +51,9 @@ static void generate_key(char key[OWN_KEY_SIZE + 1])
         snprintf(key, OWN_KEY_SIZE + 1, "%016llx%016llx", bits[0], bits[1]);
 }
 
-/* Moves up to DONE_PER_WRITE keys of finished writes from the handle to `header`, separated by
- * spaces.  The caller holds the handle's lock. */
+/* Builds the Idempotency-Done header, which lists idempotency keys that the cluster may forget.
+ * Moves up to DONE_PER_WRITE keys from `db->done` to `header`, separated by spaces.  The caller
+ * holds `db->lock`. */
 static void take_done_keys(struct holdfast *db, char *header)
 {
     char *end = header;
@@ -104,8 +105,9 @@ enum write_key_next idempotency_next_step(struct write_key *key, const struct ho
     return KEY_SEND_WITHOUT;
 }
 
-/* Returns true if the cluster stores this kind of result under the idempotency key.  Such a result
- * holds for all attempts of the write, including those whose response was lost. */
+/* Returns true if `r` is a kind of result that the cluster stores under the write's idempotency
+ * key.  A stored result is the outcome of every attempt of the write, including attempts whose
+ * response was lost. */
 static bool is_final(const struct holdfast_result *r)
 {
     return r->outcome == HOLDFAST_APPLIED || r->error == HOLDFAST_NOT_FOUND ||

@@ -34,11 +34,12 @@ const char *idempotency_begin(struct holdfast *db, const struct request *request
  * with the same idempotency key (KEY_SEND_AGAIN), or repeat it without a key because the cluster
  * cannot store more keys (KEY_SEND_WITHOUT). */
 enum write_key_next { KEY_UNDECIDED, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
-/* Call this after each attempt, with the attempt's result in `r`. */
+/* Decides whether and how to repeat a write.  Call it after each attempt, with the attempt's result
+ * in `r`. */
 enum write_key_next idempotency_next_step(struct write_key *key, const struct holdfast_result *r);
-/* Call this when the call ends.  It sets `r->outcome` to HOLDFAST_UNKNOWN if an earlier attempt may
- * have been applied and the last response does not settle that.  If the key is no longer needed, a
- * later write will tell the cluster to forget it. */
+/* Call this after the last attempt of a write.  Sets `r->outcome` to HOLDFAST_UNKNOWN if an earlier
+ * attempt may have been applied, and the last response does not say whether it was.  If the
+ * idempotency key is no longer needed, a later write will tell the cluster to forget the key. */
 void idempotency_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
 
 #endif

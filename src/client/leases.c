@@ -1,13 +1,14 @@
 /* leases.c - leases and locks that the library renews in the background.
  *
  * After a successful renewal, a lease is certain to last for its time to live (TTL), counted from
- * the moment when the renewal was *sent*.  One thread renews it four times per TTL, and a lock at
- * least once a second.  The lease counts as lost when only a quarter of the TTL is left, so that
- * the application can stop before another client gets the lock.  A second thread reports that loss,
- * because the renewing thread can block beyond its timeout, for example in a name lookup.
+ * the moment when the renewal was *sent*.  One thread renews the lease four times per TTL, and at
+ * least once a second if it holds a lock.  The lease counts as lost when only a quarter of the TTL
+ * is left, so that the application can stop before another client gets the lock.  A second thread
+ * reports the loss, because the renewing thread can block beyond its timeout, for example in a name
+ * lookup.
  *
- * Another client can delete a lock's key while its lease lives, so each renewal of a lock also
- * checks the key. */
+ * Another client can delete a lock's key while the lease is still alive, so each renewal of a lock
+ * also checks the key. */
 #include <holdfast/arithmetic.h>
 #include <holdfast/client.h>
 #include <holdfast/json_tree.h>
@@ -49,15 +50,16 @@ struct holdfast_lease {
     uint64_t token;
     /* The key that represents the lock in the store.  It is empty for a lease without a lock. */
     struct buffer key;
-    /* The value of fork_generation() at creation.  In a forked child the two threads do not exist,
-     * and `lock` may be held for ever, so the child must not touch them. */
+    /* The value of fork_generation() when the lease was created.  A different value means that we
+     * are in a forked child.  There the threads `renewer` and `watchdog` do not exist, and `lock`
+     * may stay locked for ever, so the child must not touch any of the three. */
     unsigned generation;
     pthread_t renewer, watchdog;
     pthread_mutex_t lock; /* Protects `stopped` and `until_ms`. */
     pthread_cond_t changed;
     bool stopped; /* True once the lease was closed or lost.  Both threads then end. */
-    /* The time of monotonic_ms() until which the lease is certain to last, or 0 if the cluster has
-     * reported it gone. */
+    /* The lease is certain to last until this time, on the clock of monotonic_ms().  It is 0 if the
+     * cluster has reported that the lease is gone. */
     uint64_t until_ms;
 };
 
@@ -125,8 +127,8 @@ static bool sleep_unless_stopped(struct holdfast_lease *lease, uint64_t ms)
     return open;
 }
 
-/* Signals both threads of the lease to end, without waiting for them.  Returns true if the cluster
- * has reported the lease or its lock gone. */
+/* Tells the lease's two background threads to end, without waiting for them.  Returns true if the
+ * cluster has reported that the lease or its lock no longer exists. */
 static bool stop_threads(struct holdfast_lease *lease)
 {
     pthread_mutex_lock(&lease->lock);
@@ -137,8 +139,8 @@ static bool stop_threads(struct holdfast_lease *lease)
     return revoked;
 }
 
-/* Returns the remaining time at which the lease counts as lost: the last quarter of its time to
- * live, which the application gets to stop its work. */
+/* Returns the lease's safety margin, a quarter of its time to live.  The lease counts as lost when
+ * only this much time is left, so that the application can still stop its work. */
 static uint64_t reserve_ms(const struct holdfast_lease *lease)
 {
     return lease->options.ttl_ms / RENEWALS_PER_TTL;
@@ -235,7 +237,7 @@ static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
     bool valid = id != NULL && strlen(id) == ID_SIZE && strspn(id, "0123456789abcdef") == ID_SIZE;
     if (valid)
         memcpy(lease->id, id, ID_SIZE);
-    /* Only the response for a lock has a fencing token, and with it a key. */
+    /* If the response is for a lock, it also has a fencing token and the lock's key. */
     if (token > 0 && token < (double)INT64_MAX) {
         lease->token = (uint64_t)token;
         valid = valid && response_read_key(result, json, &key);
@@ -253,15 +255,16 @@ static struct holdfast_result *start_threads(struct holdfast_lease *lease)
     sigset_t all, before;
     if (lease->key.failed)
         return result_no_memory(HOLDFAST_UNKNOWN);
-    /* Renew at once, to learn how long the lease lasts.  The cluster may have granted it long ago,
-     * if the request waited for a lock or was retried. */
+    /* Renew at once, to learn how much time the lease has left.  If the request waited for a lock
+     * or was retried, the cluster may have granted the lease long ago. */
     struct holdfast_result *renewed = renew(lease, UINT32_MAX);
     if (renewed->error != HOLDFAST_OK)
         return renewed;
     holdfast_result_free(renewed);
     if (holdfast_lease_left_ms(lease) <= reserve_ms(lease))
         return result_failure(HOLDFAST_TIMEOUT, "the first renewal took most of the time to live");
-    /* The new threads inherit this mask, so only the application's own threads receive signals. */
+    /* Block all signals while the threads are created.  They inherit the mask, so only the
+     * application's own threads receive signals. */
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
     int error = pthread_create(&lease->renewer, NULL, renew_loop, lease);
@@ -278,9 +281,10 @@ static struct holdfast_result *start_threads(struct holdfast_lease *lease)
     return NULL;
 }
 
-/* Takes ownership of `lease` and of `granted`, the response to the request for it.  On success,
- * stores the lease in *out and returns `granted`.  On failure, frees `lease` and returns the error.
- * A lease that the cluster did grant then expires by itself. */
+/* Starts to renew a lease.  `granted` is the cluster's response to the request for the lease.
+ * Takes ownership of `lease` and `granted`.  On success, stores the lease in *out and returns
+ * `granted`.  On failure, frees `lease` and returns the error.  If the cluster did grant the lease,
+ * it then expires by itself. */
 static struct holdfast_result *start_renewing(struct holdfast_lease *lease,
                                               struct holdfast_result *granted,
                                               struct holdfast_lease **out)

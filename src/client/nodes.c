@@ -99,7 +99,8 @@ static bool is_bare_port(const char *p, const char *end)
     return p == end;
 }
 
-/* Parses an entry over the defaults in *url.  Returns false with a message in `why`. */
+/* Parses one entry of a list of endpoints into *url.  Parts that the entry omits keep the values
+ * already in *url.  On error, returns false with a message in `why`. */
 static bool url_read(const char *text, size_t size, struct url *url, char *why)
 {
     const char *p = text, *end = text + size;
@@ -240,8 +241,8 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
         return true;
     if (nodes->only_endpoints)
         return false;
-    /* When a remote node names "localhost", it means its own machine.  Following it would send the
-     * request to whatever listens on ours. */
+    /* A loopback URL from a remote node refers to that node's machine.  Using the URL here would
+     * send the request to whatever listens on our own machine. */
     bool elsewhere = url_is_loopback(out) && !url_is_loopback(from);
     return !elsewhere && nodes_may_send(nodes, out, why);
 }

@@ -1,22 +1,22 @@
-/* nodes.h - the nodes that a handle knows, which of them leads, and which to ask next.
+/* nodes.h - the nodes that a client handle knows, which of them leads, and which to ask next.
  *
- * A caller of a function that takes `struct nodes` holds the handle's lock, unless the function
- * reads only members that never change. */
+ * Hold the handle's lock when calling a function that takes `struct nodes`, unless the function
+ * reads only fields that never change. */
 #ifndef CLIENT_NODES_H
 #define CLIENT_NODES_H
 
 #include <holdfast/client.h>
 
 enum {
-    /* After a node has served a request, it counts as ready for this long, and gets requests
-     * without a GET /readyz first. */
+    /* After a node has served a request, the client assumes for this long that the node is ready,
+     * and does not check with GET /readyz before sending it requests. */
     READY_MS = 2000,
 };
 
 struct known_node {
     uint64_t id; /* Counts up in the order in which the nodes became known.  0 marks a free slot. */
     char url[HOLDFAST_URL_MAX];
-    /* Until this time of monotonic_ms(), the node is tried last, because it has failed. */
+    /* The node has failed, so other nodes are tried first until this time (monotonic_ms). */
     uint64_t avoid_until_ms;
     /* Until this time, the node gets requests without a readiness check (GET /readyz) first. */
     uint64_t ready_until_ms;
@@ -37,14 +37,15 @@ struct nodes {
 };
 
 /* Parses one entry of a list of endpoints, and writes it to `out` as "scheme://host:port".
- * `before` is the result for the previous entry, or "" for the first.  It supplies the scheme, and
- * the host of a bare port such as "8002".  Returns false, with a message in `why`, if the entry is
- * invalid. */
+ * `before` is the parsed previous entry, or "" for the first entry.  An entry without a scheme
+ * takes the scheme of `before`, and a bare port such as "8002" also takes its host.  Returns false,
+ * with a message in `why`, if the entry is invalid. */
 bool url_parse(const char *text, size_t size, const char *before, char out[HOLDFAST_URL_MAX],
                char why[HOLDFAST_MESSAGE_MAX]);
 bool url_is_https(const char *url);
 /* Fills `nodes` from the list of endpoints.  If `tls` is true, the default scheme is https.  The
- * caller has already set the two flags in `nodes`.  Returns false with a message in `why`. */
+ * caller must already have set the two boolean fields of `nodes`.  On failure, returns false with a
+ * message in `why`. */
 bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
                 char why[HOLDFAST_MESSAGE_MAX]);
 /* Returns false, with a message in `why`, if a request to `url` would send the token to another
@@ -64,8 +65,8 @@ void nodes_on_response(struct nodes *nodes, const char *url, bool ready, uint64_
  * counts as the leader. */
 void nodes_on_failure(struct nodes *nodes, const char *url, uint64_t now_ms);
 
-/* A round is one pass of a call over all known nodes.  This struct lists the nodes that the current
- * round has asked, so that none is asked twice. */
+/* A call tries the known nodes one after another, and one pass over all of them is a round.  This
+ * struct lists the nodes that were asked in the current round, so that none is asked twice. */
 struct round {
     char asked[HOLDFAST_NODES_MAX + 1][HOLDFAST_URL_MAX];
     uint32_t n_asked;

@@ -7,20 +7,21 @@
 
 struct write_key;
 
-/* Lets the application cancel a request that waits at a node, which today is only the request for a
- * lock.  `wanted` is polled, and returns true once the request should be cancelled. */
+/* Lets the application cancel a request that is waiting at a node.  Only lock requests use this so
+ * far.  The library polls `wanted`, which returns true once the request should be cancelled. */
 struct cancel {
     bool (*wanted)(void *arg);
     void *arg;
-    /* A cancelled request may still be queued at a node.  To remove it from the queue, the request
-     * is sent once more with this path and query, which does not wait. */
+    /* A cancelled request may still be in a node's queue for the lock.  To remove it, the library
+     * sends the request once more with this path and query, which tell the node not to wait. */
     const char *target;
 };
 
 struct request {
     const char *method;
     const char *target; /* The path and the query, already percent-encoded. */
-    /* NULL if the request has no body.  A POST is then sent with an empty body. */
+    /* The body's content type, or NULL if the request has no body.  A POST is then sent with an
+     * empty body. */
     const char *content_type;
     struct holdfast_bytes body;
     /* True if the request changes data.  Once it may have arrived, it must not be sent again
@@ -46,8 +47,8 @@ struct request {
     void *retrying_arg;
 };
 
-/* Returns a request that changes data.  It goes to the leader first, because a follower would have
- * to forward it. */
+/* Builds a write request.  Such a request is sent to the leader first, because a follower would
+ * have to forward it. */
 static inline struct request request_write(const char *method, const char *content_type,
                                            struct holdfast_bytes body)
 {

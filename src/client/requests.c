@@ -330,8 +330,8 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
     struct buffer body = { 0 };
     if (revert != NULL)
         memcpy(&r, revert, revert->size < sizeof(r) ? revert->size : sizeof(r));
-    /* A key or a prefix counts as given as soon as it has a pointer, even if it is empty.  One that
-     * is empty by mistake is then refused below, instead of selecting all keys. */
+    /* A key or prefix with a non-NULL pointer counts as given, even if it is empty.  So an
+     * accidentally empty key or prefix is refused below, and does not select all keys. */
     bool is_key = r.key.data != NULL || r.key.size > 0;
     bool is_prefix = r.prefix.data != NULL || r.prefix.size > 0;
     bool has_one_selection = r.all ? !is_key && !is_prefix : is_key != is_prefix;
@@ -453,8 +453,9 @@ static bool takes_extras(const struct holdfast_op *op)
 
 static void add_extras(struct buffer *body, const struct holdfast_op_extras *extras)
 {
-    /* Send even an empty `to`, so that the node refuses it.  Without `to`, the pop would delete the
-     * key that the caller only wanted to mark as taken. */
+    /* A pop with `to` marks a queue item as taken, and a pop without `to` deletes the item.  So
+     * send `to` even if it is empty.  The node then refuses the request instead of deleting the
+     * item. */
     if (extras->to.data != NULL)
         buffer_json_bytes(body, "to", extras->to);
     if (extras->min != NULL)
@@ -488,7 +489,8 @@ static void add_op(struct buffer *body, const struct holdfast_op *op, bool first
 }
 
 /* Returns true if `text` is empty, or is a number of at most 9 digits without a leading zero.  The
- * limit of a list is copied into the JSON as it is, so nothing else may pass. */
+ * check must be strict, because `text` is the limit of a list operation, which is copied into the
+ * request's JSON unescaped. */
 static bool is_count(struct holdfast_bytes text)
 {
     const char *digits = text.data;
@@ -521,9 +523,9 @@ static bool op_is_valid(const struct holdfast_op *op, bool in_txn)
     return op->type != HOLDFAST_OP_LIST || is_count(op->value);
 }
 
-/* Appends the operations to `body` as the elements of a JSON array, and sets *is_write if one of
- * them writes.  If one is invalid, returns false with a message in `why`, where `of` names the
- * list. */
+/* Appends the operations to `body` as the elements of a JSON array, and sets *is_write if any of
+ * them is a write.  If an operation is invalid, returns false with a message in `why`.  `of` is the
+ * name of the list in that message, such as "the batch". */
 static bool add_ops(struct buffer *body, const struct holdfast_op *ops, size_t n_ops,
                     const char *of, bool *is_write, char why[HOLDFAST_MESSAGE_MAX])
 {
@@ -578,8 +580,8 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
     } else if (aspect == HOLDFAST_IS_UNLEASED) {
         buffer_text(body, "leased\":false");
     } else if (aspect == HOLDFAST_HAS_VALUE) {
-        /* Always send the value in base64, which can carry any bytes.  The suffix _b64 belongs on
-         * the outer member: {"value_b64":{"eq":"..."}}. */
+        /* Always send the value in base64, which can carry any bytes.  The suffix _b64 goes on the
+         * outer JSON name, as in {"value_b64":{"eq":"..."}}. */
         buffer_format(body, "value_b64\":{\"%s\":\"", relations[comparison->relation]);
         buffer_base64(body, comparison->value);
         buffer_text(body, "\"}");

@@ -80,8 +80,9 @@ static bool decode_bytes(struct result *result, const cJSON *item, bool is_base6
     return true;
 }
 
-/* Reads bytes from the text member `name`, or else from its base64 form, such as "key_b64" for
- * "key".  Returns false if neither is present and valid. */
+/* Reads bytes from the JSON string member `name`.  If that fails, tries the base64 member with the
+ * suffix "_b64", such as "key_b64" for "key".  Returns false if neither member is present and
+ * valid. */
 static bool read_bytes(struct result *result, const cJSON *json, const char *name,
                        struct holdfast_bytes *out)
 {
@@ -471,8 +472,8 @@ bool response_read_events(struct result *result, const struct cJSON *json,
     {
         struct holdfast_event *event = &events[change->n_events++];
         const char *type = tree_text(item, "type");
-        /* By default an event has the revision of its line.  read_kv replaces that if the event
-         * names its own. */
+        /* An event's revision defaults to that of the whole change.  read_kv overwrites it if the
+         * event has a revision of its own. */
         event->kv.revision = change->revision;
         if (type == NULL || !read_kv(result, item, &event->kv))
             return false;

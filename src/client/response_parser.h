@@ -9,7 +9,8 @@
 
 #include <cjson/cJSON.h>
 
-/* The "type" of each enum holdfast_op_type in the JSON of a batch. */
+/* Maps each enum holdfast_op_type to the name that a batch's JSON uses as the operation's
+ * "type". */
 extern const char *const op_type_names[];
 struct cJSON;
 /* Parses a response body.  Returns NULL unless the body is exactly one JSON object.  The caller

@@ -31,9 +31,9 @@ void result_error(struct result *result, enum holdfast_error error, const char *
 /* Prepares `result` for another attempt: moves its contents to `before`, and leaves it blank except
  * for the count of attempts.  Call result_prefer_response after the attempt. */
 void result_save(struct result *result, struct result *before);
-/* Keeps in `result` the more informative of two attempts, and frees the other.  `before` is the
- * earlier attempt, from result_save.  For example, one node's "no leader" says more than a refused
- * connection to the next node. */
+/* Compares the results of two attempts, keeps the more informative one in `result`, and frees the
+ * other.  `before` is the earlier result, from result_save.  For example, the response "no leader"
+ * from one node is more informative than a refused connection to the next node. */
 void result_prefer_response(struct result *result, struct result *before);
 /* Returns the pointer that the application gets.  If `result` is NULL or memory ran out while it
  * was filled, frees it and returns a static HOLDFAST_NO_MEMORY result instead. */

@@ -29,8 +29,8 @@
 #include <string.h>
 
 enum {
-    /* In the first pass over the nodes, the timeout of GET /readyz lies between these two
-     * bounds. */
+    /* Before a request, the client may check a node with GET /readyz.  In the first pass over the
+     * nodes, the timeout of that check lies between these two bounds. */
     CHECK_MIN_MS = 250,
     CHECK_MAX_MS = 1000,
     /* A TLS connection gets at least this long to be set up, if the deadline allows.  Giving up
@@ -43,11 +43,12 @@ enum {
     WRITE_AGAIN_MIN_MS = 50,
     LEARN_MS = 500, /* The longest time that a call spends on refreshing the list of members. */
     LEARN_EVERY_MS = 30 * 1000,
-    /* The pause between two passes over the nodes, and the timeout of a readiness check, double
-     * with each failed pass, but only this often. */
+    /* Each failed pass over the nodes doubles the pause before the next pass, and the timeout of a
+     * readiness check.  They are doubled at most this many times. */
     DOUBLINGS_MAX = 5,
-    /* An attempt, or its connect, is limited to a share of the remaining time only if that share
-     * exceeds these values.  A healthy node might not make it in less. */
+    /* An attempt to reach one node normally gets only a share of the call's remaining time, and
+     * connecting gets a smaller share.  Each limit applies only if the share exceeds its value
+     * here, because even a healthy node might need that long. */
     ATTEMPT_SHARE_MIN_MS = 300,
     CONNECT_SHARE_MIN_MS = 200,
     /* A call does not refresh the list of members unless it has more than this time left. */
@@ -63,12 +64,12 @@ struct call {
     /* The only node that may be asked, if the application named one.  Otherwise NULL. */
     const char *only;
     uint64_t deadline_ms;
-    /* From this time on, shortly before the deadline, even nodes that report that they are not
-     * ready get the request. */
+    /* A time shortly before the deadline.  From then on, the request is sent even to nodes that
+     * report that they are not ready. */
     uint64_t last_resort_ms;
     struct write_key key;
-    /* True if a node refused the idempotency key, so that the write is sent again without one.
-     * That second attempt is allowed even if the call is limited to one node. */
+    /* True if a node refused the idempotency key.  The write is then sent again without a key, even
+     * if the call is limited to one node. */
     bool dropped_key;
     struct round round;
     unsigned rounds; /* How many passes over all nodes have failed so far. */
@@ -85,10 +86,10 @@ struct call {
 enum verdict { CALL_DONE, CALL_TRY_NEXT };
 
 /* Extends the deadline by the time that a name lookup took, but only during the first pass over the
- * nodes.  Getting past a dead name server alone can take the whole default timeout.
+ * nodes.  Otherwise one dead name server could use up the whole default timeout.
  *
- * Once a write may have been applied, the deadline is fixed: the cluster keeps the idempotency key
- * for a limited time, and a retry must arrive within it. */
+ * Once a write may have been applied, the deadline no longer moves, because a retry must arrive
+ * before the cluster forgets the idempotency key. */
 static void exclude_lookup(struct call *call, uint64_t lookup_ms)
 {
     if (call->rounds > 0 || call->key.outcome_unknown)
@@ -97,9 +98,9 @@ static void exclude_lookup(struct call *call, uint64_t lookup_ms)
     call->last_resort_ms += lookup_ms;
 }
 
-/* Updates the known nodes and the leader after an exchange with `node`, and notes a redirect in
- * `call->next`.  If `ready` is true, any response except a 503 also marks the node as ready to
- * serve. */
+/* Updates the client's knowledge of the nodes and of the leader after an exchange with `node`.
+ * Stores the target of a redirect in `call->next`.  If `ready` is true, any response except a 503
+ * also marks the node as ready to serve. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
                        bool ready)
 {
@@ -205,8 +206,9 @@ static enum verdict handle_error_response(struct call *call, const char *node, c
     if (!response_read_error(call->result, json, &retryable)) {
         if (!call->request->is_document)
             return handle_invalid_response(call, node, exchange->status);
-        /* The body is not in Holdfast's error format, which is fine for a raw document.  For
-         * example, /health answers 503 with a body of its own. */
+        /* The body is not in Holdfast's error format.  That is fine here, because the caller asked
+         * for the raw response (`is_document`).  For example, /health sends its 503 with a body in
+         * another format. */
         result_error(call->result, HOLDFAST_SERVER_ERROR, "%s answered %d", node, exchange->status);
     }
     if (call->request->is_document && strcmp(r->code, "witness") != 0)
@@ -276,8 +278,9 @@ static bool has_single_node(struct call *call)
 static bool accepts_unready_node(const struct call *call, uint64_t now)
 {
     const struct request *request = call->request;
-    /* A request without ?timeout= is answered at once even by a node without a leader.  So it costs
-     * little to try such a node, once the first pass has found no better one. */
+    /* The third condition is for requests that take no ?timeout= parameter.  Even a node without a
+     * leader answers those at once.  So an unready node is cheap to try, once the first round over
+     * all nodes has failed. */
     return request->any_node || now >= call->last_resort_ms ||
            (!request->takes_timeout && call->rounds > 0);
 }
@@ -304,9 +307,9 @@ static void report_unready(struct call *call, const char *node, const struct exc
     }
 }
 
-/* Returns the connect timeout: `ms`, but no more than the `remaining` time.  For https it is raised
- * to HANDSHAKE_MS, because a node is slow to answer while many clients do TLS handshakes at
- * once. */
+/* Returns the connect timeout, which is normally `ms`.  For https it is at least HANDSHAKE_MS,
+ * because a node answers slowly while many clients do TLS handshakes at once.  The result never
+ * exceeds `remaining`. */
 static uint32_t time_to_connect(const char *node, uint32_t ms, uint32_t remaining)
 {
     uint32_t min_ms = url_is_https(node) ? HANDSHAKE_MS : 0;
@@ -419,8 +422,8 @@ static bool back_off(struct call *call)
     return true;
 }
 
-/* Writes the URL of the node to ask next to `node`.  If all nodes have been asked, it first pauses
- * and starts over.  Returns false if the call must give up. */
+/* Chooses the next node to ask, and writes its URL to `node`.  If all nodes have been asked, it
+ * first pauses and starts over.  Returns false if the call must give up. */
 static bool choose_node(struct call *call, char node[HOLDFAST_URL_MAX])
 {
     struct holdfast *db = call->db;
@@ -453,10 +456,10 @@ static bool choose_node(struct call *call, char node[HOLDFAST_URL_MAX])
     }
 }
 
-/* Tests a connection that has been idle for a while with a quick GET /readyz, because a firewall
- * may have dropped it silently.  The real request would then wait for its whole timeout, and a
- * write would end with an unknown outcome.  If the test fails, libcurl closes the connection, and
- * the request gets a new one. */
+/* If the connection has been idle for a while, tests it with a quick GET /readyz.  A firewall may
+ * have dropped it silently.  Without the test, the real request would wait for its whole timeout,
+ * and a write would end with an unknown outcome.  If the test fails, libcurl closes the connection,
+ * and the real request gets a new one. */
 static void check_idle_connection(struct call *call, const char *node, uint64_t now)
 {
     uint64_t used_ms = call->connection->used_ms;
@@ -567,7 +570,8 @@ static uint64_t refresh_members(struct holdfast *db, struct connection *connecti
     return call.deadline_ms - (now + most_ms);
 }
 
-/* Starts the call's clock.  Nodes that are not ready are avoided except in its last quarter. */
+/* Sets the call's deadline, `timeout_ms` from now.  Nodes that report that they are not ready are
+ * avoided until the last quarter of the timeout. */
 static void set_deadline(struct call *call, uint32_t timeout_ms)
 {
     call->deadline_ms = monotonic_ms() + timeout_ms;
@@ -602,8 +606,8 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
 }
 
 /* Removes a cancelled lock request from the lock's queue, where an earlier attempt may still be
- * waiting.  It sends the request again, with the same idempotency key but without waiting, which
- * makes the node drop it.  The response becomes the call's result. */
+ * waiting.  To do so, it sends the request again with the same idempotency key and no wait time.
+ * The node then drops the request from the queue.  The response becomes the call's result. */
 static void withdraw(struct call *call)
 {
     struct request request = *call->request;
@@ -632,8 +636,8 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK && !is_inherited(&call) &&
         request_is_cancelled(request))
         withdraw(&call);
-    /* This is the child of a fork.  The connection and the idempotency key belong to the parent, so
-     * neither is given back to the handle. */
+    /* In the child of a fork, the connection and the idempotency key belong to the parent, so do
+     * not give them back to the handle. */
     if (is_inherited(&call)) {
         result_error(result, HOLDFAST_FORKED, "the call continues in the parent process only");
         result->public.outcome = request->is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;

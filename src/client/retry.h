@@ -13,8 +13,8 @@
  * like Holdfast's. */
 void call_run(struct holdfast *db, const struct request *request, const struct holdfast_call *call,
               struct result *result);
-/* Adds the members in `info`, a parsed response of GET /cluster/info, to the nodes that the handle
- * knows. */
+/* Adds the cluster members listed in `info` to the nodes that `db` knows.  `info` is a parsed
+ * response of GET /cluster/info. */
 void learn_members(struct holdfast *db, struct result *info);
 
 #endif

@@ -48,8 +48,8 @@ bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX
 }
 
 /* CURLOPT_SSLVERSION is deliberately not set.  Any value would override the system's minimum TLS
- * version, even if the system demands a higher one.  This allows no downgrade, because a node never
- * accepts less than TLS 1.2. */
+ * version, even if the system demands a higher one.  Leaving it unset is safe, because a Holdfast
+ * node never accepts less than TLS 1.2. */
 void tls_set_curl_options(CURL *curl, const struct holdfast *db)
 {
     if (db->cacert != NULL) {
@@ -210,7 +210,8 @@ bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode c
                          "compare MinProtocol and MaxProtocol in this machine's openssl.cnf with "
                          "the node's --tls-min-version",
                          "%s accepts no version of TLS that this machine allows", node);
-    /* We named no file, so it is the system's list of authorities that is missing. */
+    /* No CA file was configured, so the missing file is the system's list of certificate
+     * authorities. */
     if (code == CURLE_SSL_CACERT_BADFILE && db->cacert == NULL)
         return explain_untrusted(node, out);
     if (code == CURLE_SSL_CERTPROBLEM || code == CURLE_SSL_CACERT_BADFILE) {

@@ -17,8 +17,9 @@ bool tls_files_readable(const struct holdfast *db, char why[HOLDFAST_MESSAGE_MAX
 void tls_set_curl_options(CURL *curl, const struct holdfast *db);
 /* Writes to `out->error` and `out->hint` that the node was addressed by http:// but expects TLS. */
 void tls_explain_required(const char *node, struct exchange *out);
-/* Returns true if the failed exchange, which libcurl ended with `code`, failed because of TLS.  The
- * node has then applied nothing, and `out->error` and `out->hint` explain the failure. */
+/* `code` is libcurl's error for a failed request.  Returns true if TLS caused the failure.  In that
+ * case the node has not executed the request, and `out->error` and `out->hint` explain the
+ * failure. */
 bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode code,
                          struct exchange *out);
 

@@ -26,20 +26,22 @@
 enum {
     PAUSE_MS = 20,
     HEARTBEAT_MS = 15 * 1000,
-    /* Heartbeats must come well within the silence after which a connection counts as dead. */
+    /* The client gives up on a connection after SILENCE_MAX_S without data.  So the interval
+     * between heartbeats may be at most half of that. */
     HEARTBEAT_MAX_MS = SILENCE_MAX_S * 1000 / 2,
 };
 
 struct watching {
     const struct holdfast_watch *watch;
-    /* The first revision that has not been received completely.  0 lets the node start at its next
-     * revision. */
+    /* The first revision that has not been received completely, where the watch resumes.  If it is
+     * 0, the watch starts with the node's next new revision. */
     uint64_t next;
-    /* The id of the cluster history that `next` belongs to, or 0 if it is not known.  It is sent
-     * when resuming, so that a rebuilt cluster, which reuses revisions, refuses the watch. */
+    /* The id of the cluster history in which `next` is a revision, or 0 if it is not known.  A
+     * rebuilt cluster reuses revision numbers, but has a different id.  We send the id when
+     * resuming, so that a rebuilt cluster refuses the watch. */
     uint64_t timeline;
-    /* True once all existing keys have been delivered, or if the application did not ask for
-     * them. */
+    /* True once the initial listing of the existing keys has been delivered, or if the application
+     * did not ask for that listing. */
     bool synced;
     bool received;  /* True if at least one line of the current response has arrived. */
     bool stopped;   /* True if the application's callback has ended the watch. */
@@ -48,7 +50,8 @@ struct watching {
      * HOLDFAST_NO_MEMORY. */
     bool failed;
     struct buffer line;
-    /* The events collected so far of a revision that spans several lines, or NULL. */
+    /* The events of one revision may span several lines of the response.  These are the events
+     * collected so far, or NULL. */
     cJSON *events;
     /* The error that the node sent as the last line of the response, or NULL. */
     struct result *end_error;
@@ -57,8 +60,8 @@ struct watching {
 
 /* ---- lines */
 
-/* Moves the events of the line `json` to `w->events`, after those of the revision's earlier
- * lines. */
+/* A revision can span several lines of the response.  Moves the events of one parsed line, `json`,
+ * to the end of `w->events`, which collects the revision's events. */
 static void merge_events(struct watching *w, cJSON *json)
 {
     cJSON *more = tree_get(json, "events");
@@ -81,7 +84,7 @@ static void deliver(struct watching *w, cJSON *json, uint64_t revision)
                                       .initial = tree_is_true(json, "initial"),
                                       .synced = tree_is_true(json, "synced") };
     char *text = NULL;
-    /* The revision came in several lines.  Rebuild one line of JSON with all its events for
+    /* If the revision's events arrived in several lines, merge them into one line of JSON for
      * `change.json`. */
     if (w->events != NULL) {
         merge_events(w, json);

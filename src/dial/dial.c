@@ -1,13 +1,13 @@
 /* dial.c - resolves a host and tries all its addresses, as in RFC 8305 ("Happy Eyeballs").
  *
  * A new attempt starts when the previous one fails or has been pending for ATTEMPT_DELAY_MS.  The
- * first attempt that connects wins.  The caller's hint names the address that worked last time.
- * That address is tried before the name is resolved, so a slow or dead name server does not delay a
- * reconnect.
+ * first attempt that connects wins.  The caller may pass the address that worked last time as a
+ * hint.  The hint is tried before the name is resolved, so a slow or dead name server does not
+ * delay a reconnect.
  *
  * Names are resolved by getaddrinfo, which follows nsswitch.conf and notices changes to resolv.conf
- * and the hosts file.  We add no timeout to getaddrinfo's own, because a shorter one could end the
- * lookup before the second name server is asked. */
+ * and the hosts file.  We rely on getaddrinfo's own timeout, because a shorter timeout could end
+ * the lookup before the second name server is asked. */
 #include "dial.h"
 
 #include <holdfast/blob.h>
@@ -53,7 +53,8 @@ struct dial {
      * the lookup finds. */
     struct attempt attempts[1 + ADDRESSES_MAX];
     unsigned n_attempts, n_started, n_pending;
-    /* Starts the next attempt if the current one is still pending after ATTEMPT_DELAY_MS. */
+    /* This timer starts the next connection attempt if the current one is still pending after
+     * ATTEMPT_DELAY_MS. */
     struct event *timer;
     uint32_t timeout_ms;
     bool full_segments;
@@ -131,9 +132,9 @@ static void add_attempt(struct dial *dial, const struct socket_address *address)
     dial->attempts[dial->n_attempts++] = (struct attempt){ .dial = dial, .remote = *address };
 }
 
-/* Adds an attempt for each address that the lookup has found.  The order starts after the address
- * of the previous connection (the hint), so that this address comes last.  Either it worked last
- * time and has been tried already, or it was useless last time. */
+/* Adds a connection attempt for each address that the DNS lookup has found.  The order is rotated
+ * so that the address of the previous connection (the hint) comes last.  If that address worked
+ * last time, it has already been tried.  If it did not work, the others are more promising. */
 static void add_found(struct dial *dial, const struct query *query)
 {
     unsigned first = 0;
@@ -142,8 +143,9 @@ static void add_found(struct dial *dial, const struct query *query)
             first = i + 1;
     for (unsigned i = 0; i < query->n; i++) {
         const struct socket_address *address = &query->found[(first + i) % query->n];
-        /* Skip the hinted address only while an earlier attempt is still pending.  If that attempt
-         * has failed during a slow lookup, the address may work by now. */
+        /* The hinted address, which worked last time, was already tried before the lookup.  Skip it
+         * if that attempt is still pending.  Otherwise try it again, because the lookup may have
+         * been slow, and the address may work by now. */
         if (!is_hinted(dial, address) || dial->n_pending == 0)
             add_attempt(dial, address);
     }

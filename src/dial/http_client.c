@@ -97,8 +97,9 @@ static void retry_without_tls(struct http_client *client)
     dial_with(client, bufferevent_socket_new(base, -1, BEV_OPTIONS));
 }
 
-/* Handles a failure after the TCP connection was established.  It retries without TLS if that is
- * allowed and the other side has no TLS.  Otherwise it reports the failure and frees the client. */
+/* Handles a failure after the TCP connection was established.  If the server does not speak TLS and
+ * plain HTTP is allowed, retries without TLS.  Otherwise reports the failure and frees the
+ * client. */
 static void fail(struct http_client *client, const char *reason)
 {
     char tls_reason[128];
@@ -200,8 +201,8 @@ static void on_dialed(void *arg, const struct dial_result *result)
         send_request(client);
 }
 
-/* Besides real timeouts, the timer reports an invalid address.  For that, http_client_start
- * activates it with EV_READ, so that the caller's callback runs from the event loop like for any
+/* Handles a timeout or an invalid address.  For an invalid address, http_client_start activates the
+ * timer with EV_READ.  The caller's callback then runs from the event loop, as it does for any
  * other failure. */
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {

@@ -20,8 +20,8 @@
 
 struct lookup {
     atomic_uint references;
-    /* The thread sets this flag after it has written the answer into `query`.  The atomic store
-     * makes the answer visible to the loop's thread. */
+    /* The lookup's thread sets this flag after it has written the answer into `query`.  The atomic
+     * store makes the answer visible to the event loop's thread. */
     atomic_bool answered;
     int fd; /* An eventfd that the thread writes to wake the event loop. */
     struct event *event;

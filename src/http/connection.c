@@ -25,17 +25,17 @@
 #include <sys/param.h>
 
 enum {
-    /* The limit on unsent bytes in the kernel's socket buffer (TCP_NOTSENT_LOWAT).  It keeps a
-     * client that does not read from holding much kernel memory; in practice such a client holds
-     * about twice this size. */
+    /* The limit on unsent bytes in the kernel's socket buffer (TCP_NOTSENT_LOWAT).  Without it, a
+     * client that stops reading could tie up much kernel memory.  In practice, a stalled client
+     * ties up about twice this size. */
     UNSENT_MAX = 32 * 1024,
     HANDSHAKE_LOG_INTERVAL_MS = 10 * 1000,
-    /* Accepting pauses for one loop iteration after this many sockets.  With TLS, setting up that
-     * many connections takes a few milliseconds. */
+    /* After accepting this many sockets, the server stops accepting for one iteration of the event
+     * loop.  With TLS, setting up that many connections takes a few milliseconds. */
     ACCEPT_BURST_MAX = 64,
-    /* The most bytes in one read from a connection that is not yet trusted (stranger_queue.h).  A
-     * member's first request fits.  Even as a body of one-byte chunks, this many bytes are parsed
-     * in less than a millisecond. */
+    /* The most bytes to read at once from a connection that is not yet trusted (stranger_queue.h).
+     * It is enough for a cluster member's first request.  It is also small enough to parse in less
+     * than a millisecond, even if the body consists of one-byte chunks. */
     STRANGER_READ_MAX = 4096,
 };
 
@@ -131,8 +131,9 @@ static void read_plain(struct connection *connection)
 {
     struct http_server *server = connection->server;
     size_t size_max = server->io_size;
-    /* Read little more than the current request can need.  Pipelined requests behind it would wait
-     * in memory without counting against the memory limit. */
+    /* Limit the read to roughly what the current request can still need.  Otherwise it could pull
+     * in pipelined requests, which would sit in memory without counting against the memory
+     * limit. */
     uint64_t expected =
         server->config.headers_max + connection->body_left + connection->chunks.left;
     if (connection->phase <= PHASE_BODY)
@@ -204,8 +205,8 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         return;
     }
     event_del(connection->readable);
-    /* The connection may already be in the queue: a timeout can enable `readable` again while the
-     * connection waits there. */
+    /* The connection may already be queued for its turn to read, because a timeout can re-enable
+     * the `readable` event while the connection is in the queue. */
     if (connection->stranger.is_waiting)
         return;
     connection->queued_ms = connection->server->now_ms;
@@ -237,16 +238,17 @@ void connection_admit(struct connection *connection)
     bufferevent_priority_set(connection->bev, server->priority);
 }
 
-/* Our read event is added before the bufferevent's is removed.  The socket is thus watched all the
- * time, which saves two changes of the epoll set. */
+/* Add our own read event before disabling the bufferevent's.  The socket then stays in the epoll
+ * set, which saves removing it and adding it again. */
 void connection_resume_reading(struct connection *connection)
 {
     event_add(connection->readable, NULL);
     bufferevent_disable(connection->bev, EV_READ);
 }
 
-/* evhttp's write callback is left out on purpose.  With TLS, write callbacks are deferred, and a
- * late one from the previous response would make evhttp end the new request. */
+/* evhttp's write callback is deliberately not installed.  With TLS, libevent defers write
+ * callbacks, so one for the previous response could arrive late and make evhttp end the new
+ * request. */
 void connection_let_evhttp_read(struct connection *connection, bool allowed)
 {
     const struct evhttp_callbacks *evhttp = &connection->evhttp;
@@ -351,8 +353,8 @@ static void on_evhttp_close(struct evhttp_connection *evcon, void *arg)
         request->connection = NULL;
         if (request->answered)
             request->ev = NULL;
-        /* The handler may read the request until it replies, so keep evhttp from freeing the
-         * request. */
+        /* If the request is still unanswered, its handler may go on reading it.  So take ownership
+         * of the request, to keep evhttp from freeing it. */
         else
             evhttp_request_own(request->ev);
     }
@@ -404,8 +406,8 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
         connection_abort(connection);
         return;
     }
-    /* With TLS, write callbacks are deferred, so more output may have been added since this one was
-     * triggered. */
+    /* With TLS, this write callback is deferred, so more output may have been queued in the
+     * meantime. */
     if (connection_unsent(connection) > 0)
         return;
     /* Shut down only our sending side, and let the client close first.  If the client is still
@@ -420,9 +422,9 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
 void connection_close_gracefully(struct connection *connection)
 {
     connection_drain(connection);
-    /* evhttp leaves a body with a Content-Length in the input until the body is complete.  So
-     * draining the input has just freed that body.  The chunks of a chunked body stay in evhttp's
-     * request. */
+    /* If the request has a Content-Length, evhttp keeps its incomplete body in the input buffer.
+     * connection_drain has just freed that buffer, so stop counting those bytes.  A chunked body
+     * still counts, because evhttp has moved its chunks into the request. */
     if (connection->phase == PHASE_BODY && !connection->head.chunked)
         connection_set_buffered(connection, 0);
     connection_set_phase(connection, PHASE_CLOSING);

@@ -7,14 +7,14 @@
 /* Request bodies and responses up to this size do not count against the memory limit,
  * config.buffered_max. */
 enum { SMALL_BODY_MAX = 16 * 1024 };
-/* A new connection from a member needs three socket reads for its TLS handshake and first request,
- * or a few more if the packets arrive one by one.  Until then it waits in a queue for each read
- * (stranger_queue.h).  For its first STEPS_TO_PROVE reads, that wait does not count as idle time,
- * so a long queue cannot get the connection evicted. */
+/* A new connection is not trusted until it has sent its first request, and must wait in a queue for
+ * each socket read (stranger_queue.h).  During its first STEPS_TO_PROVE reads, that wait does not
+ * count as idle time, so a long queue cannot get the connection evicted.  A member needs three
+ * reads for its TLS handshake and first request, or a few more if the packets arrive one by one. */
 enum { STEPS_TO_PROVE = 8 };
 
-/* Stops accepting until a connection ends or the timer next ticks, and schedules an eviction of
- * connections. */
+/* Stops accepting new connections until an open one ends or the server's periodic timer fires.
+ * Also schedules the eviction of connections, to make room. */
 void accept_pause(struct http_server *server);
 /* Resumes accepting, unless the server is at its connection limit or was paused by
  * http_server_pause. */
@@ -33,8 +33,9 @@ struct connection *connection_new(struct http_server *server, int fd, struct soc
 /* Reads the connection's socket once.  The queue of connections that are not yet trusted
  * (stranger_queue.h) calls this function when the connection's turn has come. */
 void connection_step(void *connection);
-/* Lifts the limits on a connection that was not yet trusted (stranger_queue.h).  From now on its
- * input is read on arrival, at the server's normal priority. */
+/* Marks the connection as trusted, and lifts the limits on untrusted connections
+ * (stranger_queue.h).  From now on its input is read on arrival, at the server's normal
+ * priority. */
 void connection_admit(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
 /* Switches evhttp's read callback on or off.  Switch it on only after the head of the request has
@@ -55,7 +56,8 @@ size_t connection_unsent(const struct connection *connection);
 /* Sets how many bytes of large request bodies and responses the connection holds, and updates the
  * server's memory budget. */
 void connection_set_buffered(struct connection *connection, size_t bytes);
-/* Counts the connection and its buffered bytes against another client in the server's budgets. */
+/* Assigns the connection to `client`.  From now on, the connection and its buffered bytes count
+ * against that client's share of the server's limits. */
 void connection_set_client(struct connection *connection, uint64_t client);
 /* Closes the connection after its output is sent and the client has had time to read the output. */
 void connection_close_gracefully(struct connection *connection);

@@ -23,9 +23,10 @@ struct accept_callback {
     void *arg;
 };
 
-/* Returns the callback with which evhttp takes an accepted socket, by reading the first fields of
- * the private struct evconnlistener.  Also sets the listener's error callback to `on_error`.
- * Finding `on_error` in the expected field confirms the struct's layout. */
+/* Returns the callback through which evhttp receives accepted sockets.  libevent has no getter for
+ * it, so this function reads the first fields of the private struct evconnlistener.  It also sets
+ * the listener's error callback to `on_error`, and checks the struct's layout by finding that
+ * pointer in the expected field. */
 static inline struct accept_callback evhttp_internals_accept(struct evconnlistener *listener,
                                                              evconnlistener_errorcb on_error)
 {
@@ -47,8 +48,9 @@ struct evhttp_callbacks {
 };
 
 /* Returns the connection that evhttp has just created for `bev`, and stores evhttp's bufferevent
- * callbacks in `out`.  evhttp reveals a connection only with its first request, but it uses the
- * connection as the argument of those callbacks. */
+ * callbacks in `out`.  evhttp's API gives access to a connection only once its first request has
+ * arrived.  So this function takes the connection from the argument that evhttp has set for those
+ * callbacks. */
 static inline struct evhttp_connection *evhttp_internals_connection(struct bufferevent *bev,
                                                                     struct evhttp_callbacks *out)
 {

@@ -3,9 +3,10 @@
  * Small request bodies and responses are not counted, because the limit on connections bounds their
  * memory.  Larger ones count against a budget of bytes.
  *
- * Eviction makes two choices.  The budget (budget.h) names the client that holds the most, the
- * "victim".  Then `enum stage` decides which connections of that client, and of clients that hold
- * nearly as much, are closed first.  docs/internals/FAIRNESS.md has the rules. */
+ * Eviction first picks a client, and then its connections.  The budget (budget.h) names the
+ * "victim", the client that holds the most connections or bytes.  Clients that hold nearly as much
+ * can lose connections too.  `enum stage` gives the order in which connections are closed.
+ * docs/internals/FAIRNESS.md has the rules. */
 #include "evict.h"
 
 #include "connection.h"
@@ -20,8 +21,9 @@
 enum {
     /* One eviction closes about a sixteenth of the connection limit at most. */
     EVICT_FRACTION = 16,
-    /* An IP address counts as flooding when it has this many unauthenticated connections.  An
-     * address with fewer connections gets the usual time to authenticate. */
+    /* An IP address counts as flooding the server once it has this many unauthenticated
+     * connections.  Some of them may then be closed before they have had the usual time to
+     * authenticate. */
     FLOOD_MIN = 8,
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
@@ -32,10 +34,10 @@ enum {
     TRIM_RATIO = 4,
 };
 
-/* Returns the idle time of a stranger, a connection that is not yet trusted (stranger_queue.h).
- * Its whole age counts as idle, so that it cannot avoid eviction by sending bytes.  Only the time
- * that our queue delays its first reads is left out.  Otherwise a flood could get each new
- * connection of a member evicted before we have read from it. */
+/* Returns the idle time of a stranger, a connection that is not yet trusted (stranger_queue.h).  A
+ * stranger counts as idle for its whole age, so that it cannot avoid eviction by sending bytes.
+ * The exception is time spent waiting in our queue for its first reads.  Otherwise, during a flood
+ * of connections, a real member's connection could be evicted before we have read from it. */
 static uint64_t stranger_idle_ms(const struct connection *c)
 {
     bool awaits_first_steps = c->stranger.is_waiting && c->steps < STEPS_TO_PROVE;
@@ -61,11 +63,11 @@ static void record_overload(struct http_server *server, enum overload limit)
 /* The kinds of connections that eviction closes, in the order in which it tries them. */
 enum stage {
     IDLE, /* Connections of clients that have made no progress for `evict_after_ms`. */
-    /* Connections that transfer a request or a response, or use HTTP/2.  They are
-     * closed only in a flood of connections, or when the memory budget is overdrawn. */
+    /* Connections that are transferring a request or a response, and HTTP/2 connections.  They are
+     * closed only during a flood of new connections, or when the memory budget is exceeded. */
     TRANSFERRING,
-    /* Connections with live streams or gRPC calls.  Their clients can resume on this node or
-     * another. */
+    /* Connections with a live response stream or a gRPC call.  If such a connection is closed, its
+     * client can resume on this node or another. */
     STREAMING,
     TRUSTED, /* Idle connections of cluster members. */
     /* Connections whose request has waited long for the handler.  The handler is asked to answer
@@ -77,24 +79,29 @@ enum stage {
 };
 
 struct need {
-    enum overload limit; /* The limit that was reached: OVERLOAD_CONNECTIONS or OVERLOAD_BUFFERS. */
-    /* The client that must lose connections.  Clients that hold nearly as much lose theirs, too. */
+    /* The client whose connections are to be closed.  Other clients that hold nearly as much of the
+     * exhausted resource lose connections too. */
+    enum overload limit;
+    /* The client whose connections are to be closed.  Connections of other clients that hold nearly
+     * as much of the limited resource may be closed as well. */
     struct budget_victim victim;
-    /* The number of connections to close.  0 means to continue until the memory budget is no longer
-     * overdrawn. */
+    /* The number of connections to close.  0 means to close connections until the memory in use is
+     * back within its budget. */
     uint32_t n;
     const struct connection *except;
 };
 
-/* Returns true if closing `c` would free the scarce resource, and `c` belongs to the client that
- * must give some up (need->victim) or to a client that holds nearly as much. */
+/* Returns true if `c` is worth evicting.  Closing it must free the resource that has run out.  It
+ * must also belong to the client chosen for eviction (`need->victim`), or to a client that uses
+ * nearly as much of the resource. */
 static bool would_help(const struct connection *c, const struct need *need)
 {
     const struct budget_victim *victim = &need->victim;
     bool needs_bytes = need->limit == OVERLOAD_BUFFERS;
     if (c == need->except || c->is_dispatching || (needs_bytes && c->buffered == 0))
         return false;
-    /* Authenticated and anonymous clients have separate parts of a budget. */
+    /* Authenticated and anonymous clients draw on separate parts of the budget, so closing a
+     * connection of the other kind would not help. */
     if ((c->client & CLIENT_IDENTITY) != (victim->client & CLIENT_IDENTITY))
         return false;
     struct budget *budget = needs_bytes ? c->server->byte_budget : &c->server->connection_budget;
@@ -102,9 +109,9 @@ static bool would_help(const struct connection *c, const struct need *need)
     return budget_held(budget, c->client) >= victim->held - victim_loses;
 }
 
-/* Rates a connection as a candidate for eviction in this stage.  0 means that the connection stays.
- * evict() closes the candidates that score more than half of the highest score, oldest connection
- * first. */
+/* Scores a connection as a candidate for eviction in the given `stage`.  A connection with the
+ * score 0 is not closed.  evict() closes the connections whose score exceeds half of the highest
+ * score, oldest first. */
 static uint64_t score_of(const struct connection *c, const struct need *need, enum stage stage)
 {
     uint64_t idle = idle_ms(c) >= c->server->config.evict_after_ms ? idle_ms(c) : 0;
@@ -120,8 +127,9 @@ static uint64_t score_of(const struct connection *c, const struct need *need, en
     return scores[stage] > 0 && would_help(c, need) ? scores[stage] : 0;
 }
 
-/* Closes the connection now, or arranges that it closes after its next response.  Returns false if
- * the handler declines to answer the connection's waiting request early. */
+/* Closes the connection now, or arranges that it closes after its next response.  In the stage
+ * WAITING, the handler is first asked to answer the pending request early.  Returns false if the
+ * handler declines. */
 static bool evict_connection(struct connection *c, enum stage stage)
 {
     struct http_server *server = c->server;
@@ -168,10 +176,12 @@ static bool evict(struct http_server *server, struct need need, enum stage stage
 /* Closes the oldest connections of an IP address that floods the server with unauthenticated
  * connections, without waiting until they are idle.  Returns false if there is no such flood.
  *
- * This applies only while authenticated clients are connected, because they may hold all but an
- * eighth of the connections.  If each flooding connection could stay for `evict_after_ms`, one
- * address could fill that eighth and keep the listen backlog full.  The newer half of the address's
- * connections stays, since those may be about to present a token. */
+ * The function acts only while authenticated clients are connected.  Those clients may hold seven
+ * eighths of the connection slots.  If each flooding connection could stay for `evict_after_ms`,
+ * one address could fill the remaining slots and keep the listen backlog full.
+ *
+ * The newer half of the address's connections stay open, because they may be about to present a
+ * token. */
 static bool evict_flood(struct http_server *server, struct need need)
 {
     const struct connection *c;
@@ -200,13 +210,14 @@ void evict_for_connections(struct http_server *server)
     struct need need = { .limit = OVERLOAD_CONNECTIONS,
                          .victim = budget_victim(&server->connection_budget),
                          .n = server->config.connections_max / EVICT_FRACTION + 1 };
-    /* We cannot know how many clients wait in the listen backlog, so assume that the shortage is
-     * unlimited. */
+    /* We cannot know how many clients are waiting in the listen backlog, so treat the excess over
+     * the connection limit as infinite. */
     need.victim.excess = UINT64_MAX;
     if (evict(server, need, IDLE) || evict_flood(server, need) || evict(server, need, STREAMING))
         return;
-    /* Never close a member's connection while there are connections that are not yet trusted
-     * ("strangers").  Those will soon count as idle, and be closed instead. */
+    /* Never close a cluster member's connection while there are strangers, which are connections
+     * that are not yet trusted.  The strangers will soon count as idle, and can be closed
+     * instead. */
     if (!has_strangers(server) && evict(server, need, TRUSTED))
         return;
     if (server->config.cancel != NULL)
@@ -246,9 +257,10 @@ void evict_overdraft(struct http_server *server)
     }
 }
 
-/* Returns true once at the end of each period of QUIET_MS that had some requests, but few.  That is
- * a good time to return free memory to the system.  Even a small request can leave much free memory
- * behind, such as a delete of many keys, and a quiet server will not need the memory again soon. */
+/* Returns true if a period of QUIET_MS has just ended and had only a few requests, but at least
+ * one.  That is a good time to return free memory to the system.  Even a small request, such as a
+ * delete of many keys, can leave much free memory behind, and a quiet server will not need it again
+ * soon. */
 static bool was_quiet(struct http_server *server)
 {
     uint64_t requests = server->stats.requests - server->period_requests;
@@ -259,9 +271,11 @@ static bool was_quiet(struct http_server *server)
     return requests > 0 && requests < QUIET_REQUESTS;
 }
 
-/* The C library keeps freed memory for reuse, which after a burst can be as much as `buffered_max`.
- * The estimate `used` includes a small buffer for each connection, because thousands of connections
- * may close long after the last large response. */
+/* Returns free heap memory to the system.  The C library would keep that memory for reuse, and
+ * after a burst of requests it can amount to `buffered_max`.
+ *
+ * The estimate `used` counts a small buffer for each open connection.  That way it also falls when
+ * thousands of connections close long after the last large response. */
 void evict_trim(struct http_server *server)
 {
     size_t used = server->buffered + (size_t)server->stats.connections_open * SMALL_BODY_MAX;

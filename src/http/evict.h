@@ -4,8 +4,9 @@
 
 #include "server_state.h"
 
-/* Closes the least useful connections if a limit has paused accepting.  It may free any connection,
- * so call it directly from the event loop, never while a connection is being served. */
+/* If the server has stopped accepting connections because it has reached a limit, closes the least
+ * useful connections to make room.  This may free any connection, so call it directly from the
+ * event loop, never while a connection is being served. */
 void evict_for_connections(struct http_server *server);
 /* Returns true if `connection` may buffer `bytes` more within the memory limit.  To make room, it
  * may close other connections that are idle. */

@@ -94,8 +94,8 @@ static int bind_one(const struct sockaddr_storage *address, socklen_t size, bool
     int fd = socket(address->ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return -1;
-    /* IPv4 gets a socket of its own, so IPV6_V6ONLY keeps an IPv6 socket from claiming the port for
-     * both families. */
+    /* IPv4 addresses get sockets of their own.  So set IPV6_V6ONLY, or an IPv6 socket would claim
+     * the port for IPv4 too. */
     if (setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) != 0 ||
         (shared && setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on) != 0) ||
         (address->ss_family == AF_INET6 &&
@@ -156,9 +156,9 @@ static enum err bind_host(const char *address, struct listeners *out, char *mess
     uint16_t port;
     if (!address_parse(address, true, host, &port, message))
         return ERR_IO;
-    /* For the wildcard [::], bind one IPv4 socket and one IPv6 socket.  That also works where IPv6
-     * is disabled.  And IPv4 clients appear with plain IPv4 addresses in logs and limits, not with
-     * IPv6-mapped ones. */
+    /* For the wildcard [::], bind separate IPv4 and IPv6 sockets.  Unlike one dual-stack socket,
+     * that works where IPv6 is disabled.  It also gives IPv4 clients plain IPv4 addresses in logs
+     * and limits, instead of IPv6-mapped addresses. */
     bool both_families = address[0] == '[' && address_is_any(address);
     struct addrinfo *infos = resolve(both_families ? NULL : host, message);
     if (infos == NULL)
@@ -243,9 +243,10 @@ enum err address_listen(const char *list, struct listeners *out, char *message)
     return err == OK ? listen_all(out, message) : err;
 }
 
-/* The sockets in `others` were bound without SO_REUSEPORT, and get that option only here.  A second
- * node that is started by mistake also binds without the option, so it still finds the address in
- * use. */
+/* Opens more listening sockets on the addresses of `others`.  The sockets in `others` were
+ * deliberately bound without SO_REUSEPORT, and get that option only now.  If a second node is
+ * started on the same address by mistake, its first bind also lacks the option, and so fails with
+ * "address in use". */
 enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
 {
     out->n = 0;

@@ -92,8 +92,9 @@ static void on_request(struct evhttp_request *ev, void *arg)
         server->by_fd[bufferevent_getfd(evhttp_connection_get_bufferevent(evcon))];
     struct refusal refusal;
     ASSERT(connection->evcon == evcon && connection->request == NULL);
-    /* evhttp considers the request complete, but our input filter does not.  The two have read the
-     * bytes differently, so the connection cannot be trusted. */
+    /* Our input filter parses each request before evhttp does.  If evhttp reports a complete
+     * request while the filter has not seen its end, the two parsers disagree, and the connection
+     * cannot be trusted. */
     if (connection->phase != PHASE_HANDLING) {
         connection_abort(connection);
         return;

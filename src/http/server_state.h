@@ -68,16 +68,21 @@ struct connection {
      * it. */
     char common_name[IDENTITY_NAME_MAX + 1];
 
-    /* A stranger is a connection that is in its TLS handshake, or has not yet proved on the raft
-     * port that it belongs to a member.  Its socket is read only when server->strangers gives it a
-     * turn.  Each such read is called a step (stranger_queue.h). */
+    /* A *stranger* is a connection that is still in its TLS handshake, or a connection to the raft
+     * port that has not yet proved that it comes from a member.  A stranger's socket is read only
+     * when the queue `server->strangers` gives it a turn.  Each of those reads is called a step
+     * (stranger_queue.h). */
     bool is_stranger;
     struct stranger stranger;
-    unsigned steps;     /* Counts the connection's steps, up to STEPS_TO_PROVE. */
-    uint64_t queued_ms; /* The time at which the connection last entered the strangers' queue. */
-    /* Eviction measures a stranger's idle time from this moment.  It starts as the time of the
-     * accept, and moves forward by the time that our queue has delayed the first STEPS_TO_PROVE
-     * reads. */
+    /* How often the socket was read through the strangers' queue.  The count stops at
+     * STEPS_TO_PROVE. */
+    unsigned steps;
+    /* The time at which the connection last began to wait in server->strangers for its turn to be
+     * read. */
+    uint64_t queued_ms;
+    /* When the server looks for connections to evict, a stranger's idle time counts from this
+     * moment.  It is the time of the accept, plus the time that the first STEPS_TO_PROVE reads have
+     * waited in the strangers' queue. */
     uint64_t stranger_since_ms;
 
     enum phase phase;
@@ -85,41 +90,48 @@ struct connection {
     uint64_t since_ms;
     /* The HTTP/1 request that is being handled or answered, or NULL. */
     struct http_request *request;
-    /* A streamed response without chunks leaves its request here.  evhttp_send_reply_end is called
-     * for the request once all output is written. */
+    /* The request of a streamed response that does not use chunked encoding.  Once all output is
+     * written, the server calls evhttp_send_reply_end on this request. */
     struct evhttp_request *request_to_end;
-    /* A streamed response, a tunnel or HTTP/2 sets this callback to learn that the connection has
-     * ended. */
+    /* The code that takes over the connection (a streamed response, a tunnel or HTTP/2) sets this
+     * callback to learn when the connection ends. */
     void (*on_close)(void *arg);
     void *on_close_arg;
-    struct h2 *h2; /* The HTTP/2 session, which exists only in PHASE_H2 and while it closes. */
-    /* True while handlers run for this HTTP/2 connection.  Eviction must not free the connection
-     * under them. */
+    /* The HTTP/2 session.  It exists only in PHASE_H2, and afterwards while the connection
+     * closes. */
+    struct h2 *h2;
+    /* True while request handlers run for this HTTP/2 connection.  The connection must not be
+     * evicted and freed during that time. */
     bool is_dispatching;
     /* In PHASE_CLOSING, true once all output is sent and our side of the socket is shut down. */
     bool output_closed;
     /* In PHASE_CLOSING, true if the client has shut down its sending side.  It may still read. */
     bool input_closed;
-    /* In PHASE_WRITING, each timer tick compares this value to see whether the client still reads.
-     * It holds the number of unsent bytes at the previous tick, or with TLS the total bytes
-     * written. */
+    /* In PHASE_WRITING, the number of unsent bytes at the previous timer tick.  With TLS, it is the
+     * total number of bytes written instead.  If the number changes between ticks, the client is
+     * still reading. */
     uint64_t write_progress;
 
     struct head head; /* What the request line and the headers of the current request say. */
     /* In PHASE_BODY, the bytes that are still missing from a body with a Content-Length. */
     uint64_t body_left;
-    struct chunk_scanner chunks; /* In PHASE_BODY, the state of the validation of a chunked body. */
-    /* The body bytes received so far.  A head larger than SMALL_BODY_MAX is included. */
+    /* In PHASE_BODY, tracks how far a chunked body has been validated. */
+    struct chunk_scanner chunks;
+    /* The body bytes received so far.  If the request line and headers exceed SMALL_BODY_MAX, their
+     * size is counted too. */
     uint64_t body_size;
-    /* The time at which `body_size` last passed a multiple of SMALL_BODY_MAX. */
+    /* The time at which `body_size` last crossed a multiple of SMALL_BODY_MAX.  When the
+     * connection's idle time is measured, only such a step counts as progress. */
     uint64_t body_grew_ms;
     size_t buffered; /* The bytes that this connection contributes to server->buffered. */
-    /* The client number (budget.h) that config.client_of gave to the connection's IP address. */
+    /* The number that identifies the connection's IP address as a client in the server's budgets
+     * (budget.h).  It comes from config.client_of. */
     uint64_t address_client;
     /* The client that the server's budgets count this connection and its bytes against.  It starts
      * as `address_client`, and changes when a request authenticates. */
     uint64_t client;
-    /* True if eviction has chosen this busy connection: it closes after its next response. */
+    /* True if this connection was chosen for eviction while it was busy.  It closes after its next
+     * response. */
     bool closes_for_others;
     /* True if the handler has identified the sender as a cluster member (http_request_trust). */
     bool trusted;
@@ -127,8 +139,8 @@ struct connection {
     /* True while the connection carries a streamed response of unknown length, or HTTP/2
      * streams. */
     bool streaming;
-    /* True if eviction has asked the handler to answer the current request soon, and the handler
-     * has agreed. */
+    /* True if the server needs this connection's slot for another client (evict.c), and the handler
+     * has agreed to answer the waiting request early. */
     bool cancelled;
 };
 
@@ -184,8 +196,8 @@ struct http_server {
     /* The bytes that all connections hold in large request bodies and large unsent responses. */
     size_t buffered;
     struct budget connection_budget, own_byte_budget, *byte_budget;
-    /* The time at which accepting paused, or at which eviction last told busy connections to
-     * close. */
+    /* The time at which the server paused accepting connections, or at which eviction last told
+     * busy connections to close, whichever is later. */
     uint64_t paused_ms;
     /* The highest estimate of the connections' memory since evict_trim last returned memory to the
      * system. */

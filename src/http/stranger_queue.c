@@ -15,15 +15,15 @@
 #include <sys/param.h>
 
 enum {
-    /* The queue's turn may last half as long as the other work of the same loop iteration took.  So
-     * on a busy loop, the queued connections get a third of the time.  On an idle loop, they get
-     * one socket read between two polls. */
+    /* In each iteration of the event loop, the queue is served for at most half as long as the
+     * iteration's other work took.  So on a busy loop, the queued connections get a third of the
+     * time.  On an idle loop, one queued connection is read per iteration. */
     OTHER_WORK_PER_TURN = 2,
     TURN_MAX_US = 5000,
 };
 
-/* Hashes a source address to one of the queue's waiting lines.  An IPv6 host can choose among all
- * addresses of its /64 network, so only that prefix is hashed. */
+/* Hashes a source address, to choose in which of the queue's lists (`lines`) its connections wait.
+ * An IPv6 host can use any address of its /64 network, so only that prefix is hashed. */
 static unsigned line_of(const struct sockaddr *source)
 {
     const uint64_t fibonacci_multiplier = UINT64_C(0x9e3779b97f4a7c15);
@@ -65,8 +65,8 @@ void stranger_queue_remove(struct stranger_queue *queue, struct stranger *strang
     queue->n_waiting--;
 }
 
-/* Removes and returns the first connection of the next line that is not empty.  The queue must not
- * be empty. */
+/* Removes and returns the next connection to serve.  The lists in `queue->lines` take turns, and
+ * empty lists are skipped.  At least one connection must be waiting. */
 static struct stranger *take_next(struct stranger_queue *queue)
 {
     struct stranger *stranger = NULL;

@@ -1,16 +1,17 @@
 /* stranger_queue.h - limits the time that an event loop spends on strangers.
  *
  * A stranger is a connection that is not yet trusted.  Either it is still in its TLS handshake, or
- * it is on the raft port and has not yet identified itself as a cluster member.  A stranger can ask
- * for expensive work at no cost.  A recorded TLS hello of 500 bytes takes up to 3 ms to answer, so
- * 200 of them in one iteration of the loop would outlast an election timeout.
+ * it is on the raft port and has not yet identified itself as a cluster member.  A stranger can
+ * cause expensive work at no cost to itself.  A replayed TLS hello of 500 bytes takes up to 3 ms to
+ * answer, so 200 of them in one iteration of the loop would outlast an election timeout.
  *
- * Therefore a stranger's socket is not read when it becomes readable.  The stranger waits in this
- * queue, which is served after the clients of an iteration, and only for a short time.  Each
- * stranger then gets one step: a single read, and the work that those bytes cause.
+ * Therefore a stranger's socket is not read as soon as it becomes readable.  The stranger waits in
+ * this queue instead.  Each iteration serves the clients first, and then serves the queue for a
+ * short time.  A stranger's turn is one step: a single read, and the work that those bytes cause.
  *
- * A lower libevent priority would not be enough.  Busy clients would starve that priority, and each
- * new connection of a member begins as a stranger.  docs/internals/WORK.md has the rules. */
+ * Giving strangers a lower libevent priority would not work.  Busy clients would starve that
+ * priority, and so lock out the members, whose new connections all begin as strangers.
+ * docs/internals/WORK.md has the rules. */
 #ifndef HTTP_STRANGER_QUEUE_H
 #define HTTP_STRANGER_QUEUE_H
 
@@ -25,7 +26,7 @@
 enum { STRANGER_LINE_BITS = 6, STRANGER_LINES = 1 << STRANGER_LINE_BITS };
 
 struct stranger {
-    /* Links the stranger into queue->lines[line] while `is_waiting` is set. */
+    /* The entry in the list queue->lines[line].  It is in use only while `is_waiting` is set. */
     TAILQ_ENTRY(stranger) entry;
     void *owner; /* The queue passes `owner` to its `step` callback. */
     unsigned line;

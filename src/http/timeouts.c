@@ -70,8 +70,8 @@ static bool has_hung_up(const struct connection *connection)
     return poll(&poll_fd, 1, 0) == 1;
 }
 
-/* Returns true at one tick in every `period`.  Adding the descriptor spreads the connections evenly
- * over the ticks. */
+/* Returns true once every `period` timer ticks.  The file descriptor serves as an offset, so that
+ * the connections are not all checked at the same tick. */
 static bool is_check_due(const struct connection *connection, unsigned period)
 {
     return (connection->server->ticks + (unsigned)connection->fd) % period == 0;
@@ -79,10 +79,11 @@ static bool is_check_due(const struct connection *connection, unsigned period)
 
 /* Returns true if the client's machine has stopped answering at the TCP level.
  *
- * TCP keepalive does not cover this case: while data is in flight or waits for the client's receive
- * window, the kernel sends no keepalives, and retries for many minutes.  TCP_USER_TIMEOUT would
- * also disconnect a live client that merely does not read.  A live client answers each window
- * probe, so we require several unanswered probes or retransmissions, and a long silence. */
+ * TCP keepalive is not enough: while data is in flight or waits for the client's receive window,
+ * the kernel sends no keepalives, and retries for many minutes.  TCP_USER_TIMEOUT is too strict: it
+ * would also disconnect a live client that is merely not reading.  A live client still answers each
+ * window probe.  So this function requires several unanswered probes or retransmissions, and a long
+ * silence. */
 static bool has_vanished(const struct connection *connection)
 {
     struct tcp_info info = { 0 };
@@ -116,9 +117,9 @@ static void check_output(struct connection *connection)
 static void check_pending_request(struct connection *connection, uint64_t passed_ms)
 {
     struct http_server *server = connection->server;
-    /* Without a request, our input filter considers the request complete but evhttp still waits for
-     * more, so time the connection out.  A request that has reached the handler needs no timeout
-     * here, because the handler has its own deadline. */
+    /* If `request` is NULL, our input filter has seen a complete request, but evhttp is still
+     * waiting for more bytes.  Time such a connection out.  A request that has reached the handler
+     * needs no timeout here, because the handler has its own deadline. */
     if (connection->request == NULL) {
         if (passed_ms > server->config.headers_timeout_ms)
             abort_timed_out(connection);
@@ -134,13 +135,14 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
 {
     const struct http_config *config = &connection->server->config;
     uint64_t passed = at_ms > connection->since_ms ? at_ms - connection->since_ms : 0;
-    /* Decide whether the client might have vanished.  In the first three phases named here, our own
-     * activity can keep `passed` small.  In the others, a small `passed` means that the client has
-     * sent something recently. */
+    /* Decide whether to check for a vanished client.  Normally a small `passed` means that the
+     * client has sent something recently, so no check is needed.  But in PHASE_WRITING, PHASE_H2
+     * and PHASE_TUNNEL, the server's own activity can keep `passed` small, so those phases are
+     * always checked. */
     bool may_be_silent = connection->phase == PHASE_WRITING || connection->phase == PHASE_H2 ||
                          connection->phase == PHASE_TUNNEL || passed >= TCP_PROBE_MS;
-    /* After the shutdown, a vanished client looks like a client that has closed the connection.
-     * The code for each phase already handles that. */
+    /* If the client has vanished, shut the socket down.  It then looks as if the client had closed
+     * the connection, which the code for each phase already handles. */
     if (may_be_silent && is_check_due(connection, TICKS_PER_CHECK) && has_vanished(connection))
         (void)shutdown(connection->fd, SHUT_RDWR);
     switch (connection->phase) {

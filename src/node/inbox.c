@@ -42,23 +42,25 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* At most LOG_WRITES_MAX log writes can be pending, and any Raft message or election timeout may
- * need one more, to save a term. So appends are dropped when fewer than RESERVED_FROM_APPENDS
- * writes are left, and other messages when fewer than RESERVED_FROM_MESSAGES are left. */
+/* The queue of pending log writes has LOG_WRITES_MAX slots.  Any Raft message or election timeout
+ * may need a slot to save a new term, so some slots are kept free.  Incoming appends are dropped
+ * when only RESERVED_FROM_APPENDS slots are left, and other messages when only
+ * RESERVED_FROM_MESSAGES are left. */
 enum { RESERVED_FROM_APPENDS = 64, RESERVED_FROM_MESSAGES = 8 };
 
 static struct frame_scratch scratch;
 
-/* Handles an entry that this version of the program cannot apply, because its leader is newer or
- * faulty. The node does not store the entry, and ignores that leader for the rest of the term. If a
- * majority does so, it elects another leader. But the entry may also be committed without this
- * node, so the node serves no clients until it has another leader. */
+/* Handles an entry that this version of the program cannot apply, because the leader runs a newer
+ * version or is faulty.  The node does not store the entry, and ignores that leader for the rest of
+ * the term.  If a majority of the nodes does the same, they elect another leader.  But the entry
+ * may instead be committed without this node, so the node serves no clients until it has another
+ * leader. */
 static void refuse_entry(struct node *node, const struct raft_msg *msg, raft_index index,
                          const char *unknown)
 {
     struct peer *peer = peers_find(node, msg->from);
-    /* Only the known leader may cause this. A new leader sends a heartbeat, which makes it known,
-     * and then repeats the entry. */
+    /* Ignore the entry unless it comes from the leader that this node already knows.  A new leader
+     * will become known through its heartbeat, and will then send the entry again. */
     if (msg->from != node->leader || msg->term != node->term)
         return;
     node->unknown.index = index;
@@ -69,12 +71,13 @@ static void refuse_entry(struct node *node, const struct raft_msg *msg, raft_ind
                   "data and serves no clients: install the version that the leader runs",
                   "index=%" PRIu64 " has=\"%s\" leader=%s leader_supports=%u supported=%u", index,
                   unknown, peer->raft_addr, peer->cluster_version, cluster_version_supported());
-    node_wake(node); /* The next iteration fails the pending requests. */
+    node_wake(node); /* The node's next loop iteration will fail the pending requests. */
 }
 
-/* Converts the records of an append to entries for the Raft core, which needs no payload except for
- * configurations. Returns the number of entries, or -1 if this program does not know one of them.
- * Stops early after RAFT_CONFIGS_MAX configurations; the leader sends the rest again. */
+/* Converts the records of an append message to entries for the Raft core.  Only configuration
+ * entries keep their payload.  Returns the number of entries, or -1 if a record needs a newer
+ * version of Holdfast.  Stops early after RAFT_CONFIGS_MAX configurations; the leader then resends
+ * the rest. */
 static int take_entries(struct node *node, const struct frame *frame, struct raft_entry *entries)
 {
     static struct raft_members members[RAFT_CONFIGS_MAX];
@@ -102,10 +105,13 @@ static int take_entries(struct node *node, const struct frame *frame, struct raf
     return (int)i;
 }
 
-/* Shortens an append for which the log has no space, so that it ends before the first new entry
- * with client data. The node must still accept a new leader's no-op, configurations and corrections
- * of its log, because only those can commit or replace the entries that fill the log. Returns false
- * if nothing is left, so that the append should be dropped. */
+/* Call this when the log has no space for an append.  Shortens the append so that it ends before
+ * the first new entry with client data.  Returns false if nothing is left, and the append should be
+ * dropped.
+ *
+ * A full log must still accept a new leader's no-op, configuration entries, and entries that
+ * overwrite conflicting ones.  Without them, the entries that fill the log could never be committed
+ * or replaced. */
 static bool keep_essential(struct node *node, const struct record *records, struct raft_msg *msg)
 {
     uint32_t n = 0;
@@ -143,7 +149,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     bool replicates = msg->type == RAFT_APPEND || msg->type == RAFT_MARK;
     uint32_t reserved = replicates ? RESERVED_FROM_APPENDS : RESERVED_FROM_MESSAGES;
     if (node->n_log_writes + reserved >= LOG_WRITES_MAX)
-        return; /* The disk is far behind. Raft will repeat the message. */
+        return; /* The disk is far behind, so drop the message.  The sender will repeat it. */
     if (msg->type == RAFT_APPEND) {
         int n = take_entries(node, frame, entries);
         if (n < 0)

@@ -11,11 +11,13 @@
 #include <holdfast/raft.h>
 #include <holdfast/slice.h>
 
-/* Checks the sender that `envelope` names, and handles the encoded messages in `frames`, which
- * point into `body`. If the sender is refused, writes the reason to `why` (REFUSAL_MAX bytes). */
+/* Handles a batch of messages from a peer.  Checks the sender that `envelope` names, and then
+ * processes the encoded messages in `frames`, a slice of `body`.  If the sender is refused, writes
+ * the reason to `why` (REFUSAL_MAX bytes). */
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
                         struct slice frames, char *why);
-/* Called when messages to the peer may have been lost on the connection `lane`. */
+/* Called when messages to the peer `id` may have been lost.  `lane` says on which of the two
+ * connections to that peer, control or bulk. */
 void inbox_unreachable(void *arg, raft_id id, enum lane lane);
 /* Called with a frame that was dropped before any of it was sent. A forwarded request in that frame
  * was certainly not applied, so it can be retried. */

@@ -30,30 +30,34 @@ struct mode_flags {
     /* The node needs a snapshot to catch up, and has no disk space for that snapshot.  Set by
      * snapshot/snapshot_fetch.c. */
     bool snapshot_too_large;
-    /* The node is too full to apply entries.  It still accepts entries into its log, because the
-     * other voters alone are no majority.  Set by snapshot/snapshot_fetch.c. */
+    /* The node's disk is too full to apply entries.  The node still accepts entries into its log,
+     * because the other voters cannot form a majority without it.  Set by
+     * snapshot/snapshot_fetch.c. */
     bool logs_only;
 
     /* A write to the log has taken so long that the disk counts as failed.  Set by
      * health/latency.c. */
     bool disk_stalled;
-    /* The disk has stalled, or is about to count as stalled.  The node reports this early warning
-     * so that no leader hands the leadership to this node.  Set by health/latency.c. */
+    /* True if a write to the log has been pending so long that `disk_stalled` is set, or soon will
+     * be.  The node reports this to its peers as an early warning, so that no leader transfers the
+     * leadership to it.  Set by health/latency.c. */
     bool disk_hangs;
 
-    /* The leader commits entries with the witness's acknowledgement instead of this node's, so this
-     * node may lack committed entries.  Copied from the Raft core by replication/raft_core.c. */
+    /* True if the leader counts the acknowledgements of the witness (a voter without data) in place
+     * of this node's.  This node may then lack committed entries.  Copied from the Raft core by
+     * replication/raft_core.c. */
     bool bypassed;
 
-    /* The node has met a cluster that was recovered or restored from its own.  It stays out of
-     * elections, so as not to revive the old cluster.  Set by membership/split_guard.c. */
+    /* The node has met a newer cluster that was recovered or restored from this cluster's data.
+     * The node stays out of elections, so as not to revive the old cluster.  Set by
+     * membership/split_guard.c. */
     bool abstains;
     /* A recovered or restored cluster appears to have replaced this node's cluster.  The node
-     * serves no clients and sends only status reports.  A fenced node also abstains.  Set by
-     * membership/split_guard.c. */
+     * serves no clients, and sends its peers only status reports.  It also stays out of elections
+     * (`abstains`).  Set by membership/split_guard.c. */
     bool fenced;
-    /* This node has founded a cluster alone, but another cluster lists it as a member with another
-     * data directory.  Set by membership/refusals.c. */
+    /* True if this node has founded a single-node cluster, but another cluster lists it as a member
+     * with a different data directory.  Set by membership/refusals.c. */
     bool disputed;
 };
 

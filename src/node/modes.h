@@ -1,13 +1,15 @@
-/* modes.h - what a node may do in its current modes.
+/* modes.h - decides what a node may do in its current modes, such as stopping or installing a
+ * snapshot.
  *
- * Each question has one function here, and the modules ask these functions instead of combining
- * the flags of mode_flags.h.  So a new mode is a new flag and a change to some of these answers.
- * Whether the node can serve clients has a longer answer, in health/serving.h.
+ * Each decision, such as whether the node may flush, has one function here.  Other modules call
+ * these functions instead of combining the flags of mode_flags.h themselves.  So to add a mode, add
+ * a flag and change the functions that it affects.  Whether the node can serve clients is more
+ * involved, and is decided in health/serving.h.
  *
  * Example: while a defragmentation copies the state's file, the node applies entries to its write
  * buffer in memory, but does not flush that buffer to the file.
  *
- * docs/internals/MODES.md has the table of all answers.  The functions are inline because most of
+ * docs/internals/MODES.md has a table of all decisions.  The functions are inline because most of
  * them run in every iteration of the event loop. */
 #ifndef NODE_MODES_H
 #define NODE_MODES_H
@@ -23,8 +25,9 @@
 /* ---- modes that follow from the state machine or from several flags */
 
 /* Whether the node has yet to apply the entries that were committed before it started.  A crash
- * loses applied state that was not flushed, so the state may be older than what clients have
- * already seen here.  Only a quorum can confirm how far the node must get. */
+ * loses applied changes that were not flushed, so the state may be older than what clients have
+ * already read from this node.  The target, `catch_up_index`, is known only once a quorum has
+ * confirmed it. */
 static inline bool node_is_catching_up(const struct node *node)
 {
     return statemachine_applied(node->sm) < node->catch_up_index && !node_is_witness(node);
@@ -37,8 +40,9 @@ static inline bool node_is_behind(const struct node *node)
 }
 
 /* After `holdfast restore` or `recover`, the new cluster first raises its revision far above any
- * that the old cluster can have used.  Returns true until this node has applied that jump.  No
- * client may see the state before, or one revision number could name two different states. */
+ * revision that the old cluster can have used.  Returns true until this node has applied that jump.
+ * Until then no client may see the state, because one revision number could name different states
+ * in the two clusters. */
 static inline bool node_awaits_jump(const struct node *node)
 {
     return statemachine_awaits_jump(node->sm) ||
@@ -52,8 +56,8 @@ static inline bool node_is_diverged(const struct node *node)
     return statemachine_divergence(node->sm) != DIVERGENCE_NONE;
 }
 
-/* Whether the node lacks the disk space even for writes that are already committed.  This is worse
- * than lacking space for new data, with which a node still serves reads and deletes. */
+/* Returns true if the node lacks the disk space even to apply committed writes.  This is worse than
+ * having no space for new data, when the node can still serve reads and deletes. */
 static inline bool node_is_out_of_space(const struct node *node)
 {
     return space_is_stalled(node) || node->modes.snapshot_too_large;
@@ -67,28 +71,30 @@ static inline bool node_is_exiting(const struct node *node)
 
 /* ---- the state and the log */
 
-/* Whether committed entries may be applied.  During an installation, the next entries are already
- * contained in the snapshot, and the log no longer has them. */
+/* Returns true if committed entries may be applied.  They may not while a snapshot is being
+ * installed, because the snapshot already contains the next entries, and the log no longer has
+ * them. */
 static inline bool modes_can_apply(const struct node *node)
 {
     return !node->modes.installing;
 }
 
-/* Whether the write buffer may be flushed to the state's file.  A flush to a file that a snapshot
- * or a defragmented copy is about to replace would be lost. */
+/* Whether the write buffer may be flushed to the state's file.  It may not while a snapshot or a
+ * defragmented copy is about to replace the file, because the flushed changes would be lost. */
 static inline bool modes_can_flush(const struct node *node)
 {
     return !node->modes.installing && !node->modes.rewriting;
 }
 
-/* Whether old log entries may be dropped.  An installation sets the start of the log itself. */
+/* Whether old log entries may be dropped.  They may not while a snapshot is being installed,
+ * because the installation sets the start of the log itself. */
 static inline bool modes_can_compact_log(const struct node *node)
 {
     return !node->modes.installing;
 }
 
-/* Whether the state may be copied for a follower or a backup.  A state that a snapshot is replacing
- * is outdated or empty. */
+/* Whether the state may be copied for a follower or a backup.  It may not while a snapshot is being
+ * installed, because the state is then outdated or empty. */
 static inline bool modes_can_create_snapshot(const struct node *node)
 {
     return !node->modes.installing;
@@ -117,8 +123,8 @@ static inline bool modes_can_maintain_state(const struct node *node)
     return modes_can_begin_own_work(node) && !node->modes.installing;
 }
 
-/* Whether the node may propose an entry with its name and addresses.  A stateless node cannot know
- * whether the cluster has them already. */
+/* Whether the node may propose an entry that announces its name and addresses.  A node that has
+ * lost its state does not, because it cannot know whether they were announced already. */
 static inline bool modes_can_announce(const struct node *node)
 {
     return modes_can_begin_own_work(node) && !node->modes.stateless;
@@ -126,22 +132,26 @@ static inline bool modes_can_announce(const struct node *node)
 
 /* ---- elections */
 
-/* Whether the node takes part in elections.  If not, it neither grants votes nor counts the votes
- * of others, so it cannot be elected either.  A stateless node does not know the voters. */
+/* Returns true if the node takes part in elections.  Otherwise it neither grants votes nor counts
+ * the votes of others, so it cannot be elected either.  A node whose state was damaged or discarded
+ * (`stateless`) cannot take part, because it does not know the voters. */
 static inline bool modes_can_vote(const struct node *node)
 {
     return !node->modes.abstains && !node->modes.stateless;
 }
 
-/* Whether the node is fit to lead.  If not, it does not campaign, and as leader it steps down at
- * once, without a successor.  health/leadership.c adds a rule for blocked network links. */
+/* Returns true if the node is fit to lead.  An unfit node does not campaign.  An unfit leader steps
+ * down at once, without transferring the leadership.  health/leadership.c also takes blocked
+ * network links into account. */
 static inline bool modes_is_fit_to_lead(const struct node *node)
 {
-    /* A leader with wrong data would expire the wrong leases. */
+    /* This node's data has diverged from the majority's.  As leader, it would expire the wrong
+     * leases. */
     if (statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
         return false;
-    /* A leader whose disk has stalled still answers reads and keepalives, so it stays until it has
-     * found a successor.  And no other member can lead instead of the only voter. */
+    /* A node whose disk has stalled is unfit, with two exceptions.  A current leader can still
+     * answer reads and keepalives, so it stays until it has found a successor.  The only voter must
+     * lead, because no other member can. */
     if (node->modes.disk_stalled)
         return node->role == RAFT_LEADER || configs_is_sole_voter(node);
     return true;

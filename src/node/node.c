@@ -1,9 +1,10 @@
 /* node.c - creates a node, runs its loop iterations, and shuts it down.
  *
- * The node's modules call each other only downwards (node_private.h lists the layers). So an event
- * that concerns several modules, such as a new leader or an applied entry, arrives here, and this
- * file passes it to each of them. A client's request enters through node_submit, as a `struct op`.
- * The table TASKS lists everything that runs in one iteration of the event loop. */
+ * The node's modules are layered, and a module may call only lower layers (node_private.h lists
+ * them).  So an event that concerns several modules, such as a new leader or an applied entry,
+ * comes to this file, which passes it to each of those modules.  A client's request enters through
+ * node_submit, as a `struct op`.  The table TASKS lists everything that runs in one iteration of
+ * the event loop. */
 #include <holdfast/node.h>
 
 #include "health/digest_check.h"
@@ -169,8 +170,9 @@ static void on_installed(void *arg)
     node_wake(node);
 }
 
-/* Called when `peer` has rejected a message of this node, with the reason `why`. The reason may
- * show that this node was removed or replaced, or that a newer cluster has superseded its own. */
+/* Called when `peer` has rejected a message from this node, with the reason `why`.  The reason may
+ * show that this node was removed or replaced, or that a newer cluster has superseded this node's
+ * cluster. */
 static void on_refused(void *arg, raft_id peer, const char *why)
 {
     struct node *node = arg;
@@ -182,8 +184,8 @@ static void on_refused(void *arg, raft_id peer, const char *why)
         note_removed(node, why);
 }
 
-/* Tells the transport how far this node has got. If two processes run with copies of one data
- * directory, that comparison decides which of them must stop. */
+/* Reports this node's term and commit index to the transport.  If two processes run on copies of
+ * one data directory, these values are compared to decide which process must stop. */
 static bool get_standing(void *arg, struct standing *out)
 {
     const struct node *node = arg;
@@ -246,8 +248,9 @@ static void dispatch(struct node *node, struct op *op)
         status_complete(node, op);
         break;
     case OP_STATUS:
-        /* /status and /metrics also ask for the member list, and get a new measurement of the disk.
-         * Frequent checks such as /readyz use the last measurement. */
+        /* Measure the disk space afresh only for /status and /metrics, which are recognized by
+         * their asking for the member list (op->cluster).  Frequent checks such as /readyz use the
+         * last measurement. */
         if (op->cluster != NULL)
             space_refresh(node);
         status_complete(node, op);
@@ -269,8 +272,9 @@ static void dispatch(struct node *node, struct op *op)
     }
 }
 
-/* Continues a request that had to wait until this node had applied all earlier commits: a
- * keepalive, or a request whose permissions must be checked against the latest state. */
+/* Continues a request that was waiting for this node to apply everything that was committed when
+ * the request arrived.  Lease keepalives wait like this, and so do requests whose permissions must
+ * be checked against the latest state. */
 static void on_admission(struct node *node, struct op *op)
 {
     if (leases_confirmed(node, op))
@@ -281,8 +285,8 @@ static void on_admission(struct node *node, struct op *op)
         status_complete(node, op);
 }
 
-/* Returns the error with which the node refuses this request at once, or OK. Status requests are
- * never refused, because they explain why other requests are. */
+/* Returns an error if the node must refuse this request at once, and otherwise OK.  Status requests
+ * are never refused, because clients need them to learn why other requests fail. */
 static enum err client_refusal(const struct node *node, const struct op *op)
 {
     if (op->type == OP_STATUS || op->type == OP_INFO || op->type == OP_SCAN_WATCHES)
@@ -308,8 +312,9 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
         status_complete(node, op);
 }
 
-/* Replaces the consistency levels that depend on the node's condition by a linearizable or a stale
- * read. The local state is not used while it may be older than what clients have already seen. */
+/* Chooses the consistency level at which a read is served.  A serializable read uses the local
+ * state (CONSISTENCY_STALE), and so does an "available" read if there is no leader.  But the read
+ * becomes linearizable while the local state may be older than what clients have already seen. */
 static enum consistency choose_consistency(const struct node *node, enum consistency requested,
                                            bool catching_up)
 {
@@ -495,10 +500,11 @@ static void tick(struct node *node)
     peers_expire(node, node->now_ms);
     promise_expire(node, node->now_ms);
     repair_tick(node);
-    /* A follower makes this call when a heartbeat arrives, but a leader receives none. */
+    /* Update the time up to which this node's data is known to be current.  A follower does so on
+     * each heartbeat, but a leader receives no heartbeats and needs this periodic call. */
     reads_update_freshness(node);
-    /* An entry from before the restart, with the node's old addresses, may have been applied only
-     * now. Then the current addresses must be published again. */
+    /* After a restart, the node may apply an old log entry that announces its former addresses.  It
+     * must then announce its current addresses again. */
     if (node->timers->announce_ms == UINT64_MAX && !is_announced(node))
         node->timers->announce_ms = node->now_ms;
 }
@@ -553,8 +559,8 @@ static void fetch(struct node *node)
     if (fetch_begins_install(node))
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
-    /* If the node has caught up from the log after all, it no longer needs the snapshot for which
-     * it had no space. */
+    /* The node may have lacked the space for a snapshot.  If it has since caught up from the log,
+     * it no longer needs that snapshot. */
     if (!node->modes.stateless && statemachine_applied(node->sm) >= node->missed_index)
         node->modes.snapshot_too_large = false;
 }
@@ -580,7 +586,8 @@ static uint64_t every_second(const struct node *node)
     return node->now_ms + 1000;
 }
 
-/* A module's part in the life of the node.  Every field is optional. */
+/* The callbacks through which the node starts, runs and stops one module.  Every field is
+ * optional. */
 struct node_task {
     /* Called once by node_new, after the Raft core has started. */
     void (*start)(struct node *node);
@@ -590,11 +597,12 @@ struct node_task {
     uint64_t (*deadline)(const struct node *node);
     /* Called once by node_free, while the state of all modules still exists. */
     void (*fini)(struct node *node);
-    /* Limits a task whose processor time grows with the data. Each iteration has a budget of
-     * processor time. With the value N, `run` may spend 1/N of what earlier tasks have left of that
-     * budget, and finds the amount in node->work. */
+    /* Set for a task whose processor time grows with the amount of data.  Each iteration of the
+     * event loop has a budget of processor time.  `run` may spend the remaining budget divided by
+     * this number.  That allowance is passed in `node->work`. */
     unsigned budget_divisor;
-    /* A witness has no data, so it calls `run` and `deadline` only if this is true. */
+    /* True if the task also runs on a witness, a voter without data.  Otherwise a witness calls
+     * neither `run` nor `deadline`. */
     bool runs_on_witness;
 };
 
@@ -604,17 +612,19 @@ struct node_task {
  * that produce its input.  A task that came too early would see that input an iteration late, or
  * only with the next event. */
 static const struct node_task TASKS[] = {
-    /* Any step of the Raft core may send a message, and a follower's acknowledgements are signed by
-     * lost_writes.c. So these two modules start first. */
+    /* These two modules must start first.  Any step of the Raft core may send a message through the
+     * outbox, and lost_writes.c signs a follower's acknowledgements. */
     { .start = outbox_start },
     { .start = lost_start },
 
-    /* Consensus.  The measured latencies stretch the timeouts, so they are updated before the Raft
-     * core checks its timers.  All later tasks see the resulting role and commit index. */
+    /* These two tasks run Raft.  The measured latencies lengthen the timeouts, so latency_run must
+     * come before the Raft core checks its timers.  All later tasks see the resulting role and
+     * commit index. */
     { .start = latency_start, .run = latency_run, .runs_on_witness = true },
     { .run = core_run, .deadline = core_deadline, .runs_on_witness = true },
 
-    /* Decide whether this node may still serve and lead, before it answers any request. */
+    /* These tasks decide whether this node may still serve clients and lead.  They run before the
+     * tasks that answer requests. */
     { .start = split_start, .run = split_run, .runs_on_witness = true },
     { .run = refusals_run },
     { .run = end_refused_requests, .runs_on_witness = true },
@@ -622,17 +632,20 @@ static const struct node_task TASKS[] = {
     { .start = leadership_start, .run = leadership_run },
 
     /* Apply committed entries, which completes writes and reads, and then notify the watchers.
-     * Clients wait for both tasks, so each may use half of the remaining processor time. */
+     * Clients are waiting for both tasks, so each gets a large share: half of the processor time
+     * that this iteration has left. */
     { .start = apply_start, .run = apply, .budget_divisor = 2 },
     { .start = watches_start,
       .run = watches_run,
       .deadline = watches_deadline,
       .fini = watches_fini,
       .budget_divisor = 2 },
-    /* Requests time out only after applying, which may still have completed them. */
+    /* `tick` fails the requests that have timed out.  It runs after entries are applied, because
+     * applying may still complete those requests. */
     { .run = tick, .deadline = tick_deadline, .runs_on_witness = true },
 
-    /* Check the disk space and the data as they are after applying. */
+    /* These tasks check the disk space and compare the members' data.  They run after the committed
+     * entries have been applied, so that they see the resulting state. */
     { .start = space_start, .run = space_run, .deadline = space_deadline },
     { .start = digest_start, .run = compare_digests, .deadline = digest_deadline },
 
@@ -652,8 +665,9 @@ static const struct node_task TASKS[] = {
     { .start = sender_start, .run = sender_run, .deadline = sender_deadline, .fini = sender_fini },
     { .start = defrag_start, .run = defrag_run, .deadline = every_second, .fini = defrag_fini },
     { .start = scrub_start, .run = scrub_run, .deadline = scrub_deadline },
-    /* repair_start must follow apply_start, because it corrects the auth setting that apply_start
-     * has read from the empty state of a damaged node. */
+    /* repair_start must run after apply_start.  A node with a damaged state starts on an empty one,
+     * so apply_start cannot tell whether authentication is enabled.  repair_start then corrects
+     * that setting. */
     { .start = repair_start, .run = repair_run, .deadline = repair_deadline },
 
     /* Find the leader, carry out requested changes of the members, and promote learners. */
@@ -661,16 +675,18 @@ static const struct node_task TASKS[] = {
     { .run = change_run, .runs_on_witness = true },
     { .start = promotion_start, .run = promotion_run, .deadline = promotion_deadline },
 
-    /* probation_run limits the health that probes_run then reports to the other members. */
+    /* After a fault, probation_run caps the health that this node may report.  It runs before
+     * probes_run, which sends the report to the other members. */
     { .start = probation_start, .run = probation_run },
     { .start = probes_start,
       .run = probes_run,
       .deadline = probes_deadline,
       .runs_on_witness = true },
 
-    /* Propose all writes of this iteration as one batch, and confirm all reads with one round of
-     * heartbeats.  First take the keepalives out of the queue of writes, because they are answered
-     * like reads, and update the limit on disk space by which writes are admitted. */
+    /* writes_run proposes all writes of this iteration as one batch, and reads_run confirms all
+     * reads with one round of heartbeats.  Two tasks must run before them.  The first takes lease
+     * keepalives out of the write queue, because keepalives are answered like reads.  The second
+     * updates the disk space limit that decides which writes are admitted. */
     { .run = leases_take_keepalives },
     { .start = charge_limit_start, .run = charge_limit_run },
     { .start = writes_start,
@@ -682,17 +698,19 @@ static const struct node_task TASKS[] = {
     /* A stopping leader hands over its leadership only after it has proposed its last writes. */
     { .run = stop, .deadline = stop_deadline, .runs_on_witness = true },
 
-    /* Any task above may have asked for a flush of the state. Dropping old log entries normally
-     * shares a transaction with new entries, so log_writer_flush must come after writes_run. */
+    /* The two flushes come after the tasks above, because any of those may ask for a flush of the
+     * state.  log_writer_flush must also follow writes_run, so that dropping old log entries can
+     * share a transaction with the new entries. */
     { .run = apply_flush, .deadline = apply_deadline, .runs_on_witness = true },
     { .run = log_writer_flush, .fini = log_writer_stop },
 
-    /* Slow reading comes last, while the disks and the peers work on what was sent above. A write
-     * needs several iterations, and large reads lengthen each of them, so those reads get only a
-     * small part of the processor time. */
+    /* Slow reads come last, so that they overlap with the disk writes and messages started above.
+     * A client's write takes several iterations of the event loop, and large reads would lengthen
+     * each iteration.  So large reads get only a small share of the processor time. */
     { .run = apply_prefetch, .budget_divisor = 4 },
     { .run = reads_run_large, .budget_divisor = 16 },
-    /* Any task may have changed this node's health, or waited for the disk.  Report that now. */
+    /* Any earlier task may have changed this node's health, or waited for the disk.  Tell the peers
+     * now. */
     { .run = probes_report_changes, .runs_on_witness = true },
 };
 enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };
@@ -878,8 +896,8 @@ static enum err boot_stores(struct node *node, char *message)
     return err;
 }
 
-/* Frees the node and the state of all modules.  The state of a module that has not started is NULL.
- * Memory that such a state points to was freed by the module's `fini` in TASKS. */
+/* Frees the node and each module's struct, which is NULL if the module has not started.  Whatever
+ * those structs own has already been freed by the modules' `fini` functions in TASKS. */
 static void free_memory(struct node *node)
 {
     free(node->applying);
@@ -938,8 +956,8 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     node->on_step = on_step;
     node->complete = status_complete;
     node->on_admission = on_admission;
-    /* A peer's late reply to an earlier process of this node must not match a request of this
-     * process. So the high 32 bits of the request ids are random, and never zero. */
+    /* A late reply to a request from before a restart must not match a new request.  So the high 32
+     * bits of the request ids are random, and never zero. */
     node->next_request = (node->config.seed | 1) << 32;
 
     enum err err = boot_stores(node, message);

@@ -41,8 +41,8 @@ struct peer;
 /* The budget of processor time for one loop iteration, in units of about 50 ns
  * (docs/internals/WORK.md). */
 enum { WORK_PER_ITERATION = 8 * WORK_SLICE };
-/* Once an iteration has waited this long for reads of the log, or of the state, further reads of
- * that store are put off to the next iteration. */
+/* Once a loop iteration has spent this long waiting for reads from one store (the log or the
+ * state), further reads from that store are put off until the next iteration. */
 enum { ITERATION_WAIT_US_MAX = 10 * 1000 };
 
 struct node {
@@ -58,7 +58,8 @@ struct node {
 
     /* A copy of the applied state's auth setting, which other threads may read. */
     atomic_bool auth_enabled;
-    /* How long a request may need with the measured latencies.  Other threads may read this. */
+    /* How long a request may need to complete, estimated from the measured disk and network
+     * latencies.  Other threads may read this field. */
     atomic_uint request_timeout_ms;
 
     /* ---- the current iteration of the event loop */
@@ -67,13 +68,15 @@ struct node {
     /* The processor time that the running task may still spend in this iteration, in units of about
      * 50 ns.  node_run sets it before each task that has a budget. */
     uint64_t work;
-    /* The processor time, in the units of `work`, that small reads of old revisions have spent in
-     * this iteration.  They run as they arrive, outside any task, so queries.c limits them. */
+    /* The processor time that small reads of old revisions have spent in this iteration, in the
+     * units of `work`.  These reads run as soon as they arrive, outside any task's budget, so
+     * queries.c limits them separately. */
     uint64_t past_lookups_work;
-    /* The total `work` of all iterations so far.  tests/node/work compares it with the
-     * real processor time. */
+    /* The processor time, in the units of `work`, that all iterations so far have accounted for.
+     * tests/node/work compares it with the real processor time. */
     uint64_t work_done;
-    /* Each store's total time of waiting for the disk, as of the start of this iteration. */
+    /* The values of the state store's and the log store's `waited_us` (total time spent waiting for
+     * the disk) at the start of this event loop iteration. */
     uint64_t state_waited_us, log_waited_us;
 
     /* ---- Raft, as of the last step of the core */
@@ -84,28 +87,32 @@ struct node {
     enum raft_role role;
     raft_index commit;
     raft_term boot_term; /* The term that this process found in the log at its start. */
-    /* An operator has chosen this node to lead this term, so --leader-priority is ignored in it. */
+    /* The term in which an operator has made this node the leader.  During that term,
+     * --leader-priority is ignored. */
     raft_term pinned_term;
-    /* The time since which a witness has stood in for a missing node, so that new entries have
-     * fewer copies than usual.  0 if all copies are being made. */
+    /* While a witness (a voter without a log) stands in for a missing node, new entries have fewer
+     * copies than usual.  This is the time at which that began, or 0 if all copies are being
+     * made. */
     uint64_t fewer_copies_ms;
 
     /* ---- what this node knows of the leader */
 
-    raft_index leader_commit;   /* The commit index in the leader's last heartbeat or append. */
-    uint64_t leader_contact_ms; /* The time of the last heartbeat or append, or 0 if none came. */
+    raft_index leader_commit; /* The commit index in the leader's last heartbeat or append. */
+    /* When the leader's last heartbeat or append arrived, or 0 if none has. */
+    uint64_t leader_contact_ms;
     uint64_t leader_lost_ms; /* The time at which `leader` last became 0, or 0 if it never did. */
-    /* The first commit index that a quorum has confirmed since this process started, or UINT64_MAX
-     * until then.  The node is catching up until it has applied that index. */
+    /* The commit index that this node got for its first read index request since the process
+     * started, or UINT64_MAX before that answer.  The node counts as catching up until it has
+     * applied this index. */
     raft_index catch_up_index;
-    /* The applied state contains every write that the cluster committed before this time.  0 if no
-     * such time is known.  Set by reads.c. */
+    /* This node has applied every write that the cluster committed before this time.  0 if no such
+     * time is known.  Set by reads.c. */
     uint64_t fresh_ms;
     /* An entry that this node lacked when it last asked for a snapshot.  Once that entry is
      * applied, the snapshot is no longer needed. */
     raft_index missed_index;
-    /* An entry that this version of the program cannot apply, and the leader that sent it in
-     * `term`. `index` is 0 if there is no such entry.  Set by inbox.c. */
+    /* A log entry that this version of the program cannot apply: its index, the leader that sent
+     * it, and that leader's term.  `index` is 0 if there is no such entry.  Set by inbox.c. */
     struct {
         raft_index index;
         raft_id leader;
@@ -116,29 +123,32 @@ struct node {
 
     /* The entries up to this index are on disk, and no pending write replaces any of them. */
     raft_index durable;
-    /* The Raft core numbers its log writes with tickets.  All writes up to this one are on disk. */
+    /* The Raft core gives each log write a sequence number, its ticket.  All writes up to and
+     * including this ticket are on disk. */
     raft_ticket durable_ticket;
     uint32_t n_log_writes; /* How many of the Raft core's log writes are pending. */
     /* True if the next committed entry cannot be applied, because the state's file lacks space. */
     bool apply_waits;
-    /* The time at which this node learned that the entries that it is applying are committed. */
+    /* The time at which this node learned of the commit of the entries that it is now applying. */
     uint64_t committed_us;
     /* A snapshot or a defragmentation waits until the state's file contains the entries up to this
      * index.  Set by node_demand_flush. */
     raft_index demanded_index;
-    /* A caller of node_demand_flush waits until the state's file is rid of the old versions that a
-     * compaction at this revision has dropped. */
+    /* A caller of node_demand_flush is waiting until the old versions of keys that were compacted
+     * up to this revision are deleted from the state's file. */
     uint64_t demanded_sweep;
 
     /* ---- this node's health */
 
-    /* Which of disk, network and clock were much worse than a majority's at the last check.  The
-     * mask has a bit for each enum degradation.  Set by health_probes.c. */
+    /* A mask with one bit for each enum degradation: disk, network and clock.  A bit is set if, at
+     * the last check, this node was much worse in that respect than a majority of the members.  Set
+     * by health_probes.c. */
     uint8_t symptoms;
-    /* The bits of `symptoms` that have lasted for --degraded-after, and have not recovered yet. */
+    /* The bits of `symptoms` that have stayed set for at least --degraded-after.  A bit is cleared
+     * here only after its symptom has been absent for several checks in a row. */
     uint8_t degraded;
-    /* The node reports no better health than this, so that it does not take the leadership back too
-     * soon after a fault.  Set by probation.c. */
+    /* The best health that the node may report for now.  After a fault, this cap keeps the node
+     * from taking the leadership back too soon.  Set by probation.c. */
     enum health best_health;
 
     /* ---- the other nodes (peers.h) */
@@ -147,8 +157,8 @@ struct node {
     uint32_t n_peers;
     /* The peer whose messages are being handled, or 0.  It must not be evicted from `peers`. */
     raft_id current_sender;
-    /* The time of the last logged error about a node that is not in `peers`, to limit their
-     * rate. */
+    /* When an error about a node outside `peers` was last logged.  It is used to rate-limit these
+     * errors. */
     uint64_t non_member_logged_ms;
     /* The counter from which requests to peers get their ids.  No id repeats in this process. */
     uint64_t next_request;
@@ -160,9 +170,10 @@ struct node {
     struct op_list changes; /* Requests to change the members or the leader (OP_CHANGE). */
     uint32_t n_changes;
 
-    /* The last term in which this node, as leader, has run the timers of leases (leases.c). */
+    /* The last term in which this node was the leader and ran the expiry timers of the clients'
+     * leases (leases.c). */
     raft_term led_term;
-    uint64_t led_since_ms; /* The time at which the lease timers of `led_term` began. */
+    uint64_t led_since_ms; /* The time at which this node started the lease timers in `led_term`. */
     raft_index led_index;  /* The last index of the log at `led_since_ms`. */
 
     /* ---- calls from the modules up to node.c, which avoid circular dependencies */
@@ -247,8 +258,9 @@ static inline void node_complete(struct node *node, struct op *op, enum err err)
     node->complete(node, op);
 }
 
-/* Subtracts the processor time `work` from the running task's budget for this iteration.  Returns
- * false if the budget is used up.  The task must then stop, and another iteration follows. */
+/* Subtracts the processor time `work` from `node->work`, the running task's budget for this
+ * iteration of the event loop.  Returns false if the budget is used up.  The task must then stop,
+ * and the node is woken so that the task can continue in the next iteration. */
 static inline bool node_spend(struct node *node, uint64_t work)
 {
     node->work = excess(node->work, work);

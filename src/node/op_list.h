@@ -36,8 +36,8 @@ static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool wi
     }
 }
 
-/* Returns the milliseconds until the op's deadline, at most ten minutes. A follower sends this
- * timeout along when it forwards the request to the leader. */
+/* Returns the milliseconds until the request's deadline, at most ten minutes.  A follower sends
+ * this timeout along when it forwards the request to the leader. */
 static inline uint32_t op_time_left(const struct op *op, uint64_t now_ms)
 {
     return (uint32_t)min_u64(excess(op->deadline_ms, now_ms), FORWARDED_TIMEOUT_MAX_MS);

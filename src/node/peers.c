@@ -67,8 +67,9 @@ struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr)
     return peer;
 }
 
-/* The advertised address can be trusted, because the transport has authenticated the peer, and
- * accepts only one process for each peer id. */
+/* Updates the peer's address to `raft_addr`, which the peer has advertised.  The address can be
+ * trusted, because the transport has authenticated the peer, and accepts only one process for each
+ * peer id. */
 void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr)
 {
     if (strcmp(peer->raft_addr, raft_addr) == 0)
@@ -104,9 +105,10 @@ void peers_expire(struct node *node, uint64_t now_ms)
             remove_peer(node, &node->peers[i]);
 }
 
-/* A fenced node must not count for any majority, so only the status reports pass, which can end the
- * fence. In particular a fenced leader must fall silent. Otherwise its followers would conclude
- * that their cluster still works. */
+/* A node is fenced when a newer cluster has superseded its own.  It must then not count towards any
+ * majority, so it may exchange only status reports, which can end the fence.  In particular, a
+ * fenced leader must fall silent, or its followers would conclude that their cluster still
+ * works. */
 bool peers_fence_stops(const struct node *node, const struct frame *frame)
 {
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
@@ -133,8 +135,9 @@ void peers_greet(struct node *node, raft_id to)
     peers_send(node, to, LANE_CONTROL, false, &(struct frame){ .type = FRAME_INFO, .request = 0 });
 }
 
-/* After `holdfast recover`, a node does not contact the members of its old cluster. Its data
- * directory may be a copy of a member that still runs there. */
+/* After `holdfast recover`, the node greets only current members, and not the members of its old
+ * cluster.  The node's data directory may have been copied from a member that is still running in
+ * the old cluster. */
 void peers_greet_all(struct node *node)
 {
     for (uint32_t i = 0; i < node->n_peers; i++)
@@ -142,10 +145,10 @@ void peers_greet_all(struct node *node)
             peers_greet(node, node->peers[i].id);
 }
 
-/* The high 32 bits of a request id are random for each process, and the low bits are a counter. The
- * requests of one process arrive in order, so an id that is not higher than the last one is a
- * duplicate. A late request of a dead process can arrive after those of its successor, so the last
- * id is kept for each of the peer's recent processes. */
+/* The high 32 bits of a request id are chosen at random by the sending process, and the low bits
+ * are a counter.  The requests of one process arrive in order, so an id is a duplicate unless it is
+ * higher than that process's last id.  After a peer restarts, a late request from its old process
+ * can still arrive.  So the last id is kept for each of the peer's recent processes. */
 bool peers_is_duplicate(struct peer *peer, uint64_t request)
 {
     enum { RUNS = sizeof peer->last_requests / sizeof peer->last_requests[0] };

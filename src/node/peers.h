@@ -32,34 +32,39 @@ struct peer {
     /* True if the applied configuration, or a later one in the log, lists the peer. */
     bool member;
     bool witness; /* True if the configuration lists the peer as a voter without data. */
-    /* True if the peer is presumed down: nothing has arrived from it since its bulk connection
-     * failed, or since it stopped sending heartbeats as leader. */
+    /* True if the peer is presumed down.  The flag is set when the connection for bulk data to the
+     * peer fails, or when the peer was the leader and its heartbeats stop.  Any message from the
+     * peer clears the flag. */
     bool silent;
     /* True if small messages reach the peer, but large ones do not (blocked_links.c). */
     bool is_blocked;
     uint64_t last_contact_ms; /* The time of the peer's last message, or 0 if none has arrived. */
-    /* When the peer was added, sent a message, or ceased to be a member, whichever was last.  A
-     * non-member is dropped some time after that. */
+    /* The latest of three times: when the peer was added, when it last sent a message, and when it
+     * ceased to be a member.  A peer that is not a member is forgotten some time after
+     * `last_ms`. */
     uint64_t last_ms;
     uint64_t refusal_logged_ms; /* When an error about this peer was last logged (peers_may_log). */
     /* When the peer last answered that this node was removed or replaced, or 0 if it never did. */
     uint64_t refused_ms;
-    /* When this node last contacted the peer, to learn whether the peer still refuses it. */
+    /* When this node last sent the peer a greeting, to check whether the peer still considers this
+     * node removed or replaced. */
     uint64_t greeted_ms;
 
-    /* True if the peer has contacted this node with a new address.  `raft_addr` is then no longer
-     * taken from the log. */
+    /* True if the peer itself has told this node of a new address.  From then on, addresses in the
+     * replicated state no longer overwrite `raft_addr`. */
     bool moved;
-    /* The highest request id from each of the peer's last few processes, to detect duplicates.  The
-     * array is a ring, and `n_runs` counts all processes seen. */
+    /* The highest request id received from the peer, kept to detect duplicates.  The peer may have
+     * restarted, so there is one element for each of its last few processes.  The array is a ring,
+     * and `n_runs` counts all processes seen. */
     uint64_t last_requests[8];
     uint32_t n_runs;
 
-    /* If outbox.c has sent only part of the last append to the peer, this is the last index that it
-     * sent.  Otherwise 0. */
+    /* If only some entries of the last append were sent to the peer, this is the index of the last
+     * entry that was sent (outbox.c).  Otherwise it is 0. */
     raft_index truncated_at;
-    /* The checksum of the last snapshot that arrived damaged from the peer, or 0.  The next request
-     * names it, so that the peer creates a new snapshot. */
+    /* The checksum of the last snapshot that arrived damaged from the peer, or 0.  The next
+     * snapshot request includes this checksum, so that the peer creates a new snapshot instead of
+     * resending the damaged one. */
     uint64_t damaged_snapshot;
     /* No new snapshot is created for the peer before this time (snapshot_send.c). */
     uint64_t next_snapshot_ms;
@@ -78,12 +83,15 @@ struct peer {
         enum digest_status answer;
         uint64_t digest;
         bool notified; /* True if the peer was sent the result of the comparison. */
-        bool logged;   /* True if this node has logged that the peer's data differs. */
-        bool confirms; /* True if the peer agrees with the leader against this node's digest. */
+        bool logged; /* True once this node has logged the message that the peer's data differs. */
+        /* Used after the leader has said that this node's data differs.  True if the peer has the
+         * same digest as the leader, and so confirms the leader's verdict. */
+        bool confirms;
     } digest;
 
-    /* On the leader, the peer's newest signed acknowledgement.  With it the leader can later prove
-     * to the peer that it has lost entries (lost_writes.c).  `term` is 0 if there is none. */
+    /* On the leader, the peer's newest signed acknowledgement.  If the peer later loses entries
+     * that it had acknowledged, the leader uses this signature as proof (lost_writes.c).  `term` is
+     * 0 if there is none. */
     struct {
         raft_term term;
         raft_index index;
@@ -95,29 +103,33 @@ struct peer {
     struct member_report report;
     uint64_t report_ms;
     uint64_t report_valid_until_ms;
-    /* An operator has chosen the peer to lead this term.  This node's reports tell the peer so. */
+    /* The term for which an operator has chosen this peer as the leader.  This node sends the value
+     * to the peer in its status reports. */
     raft_term pinned_term;
 
-    /* What this node has measured with its status reports to the peer (health_probes.c). */
+    /* This node's measurements of the peer, such as the round-trip time.  They come from the peer's
+     * replies to this node's status reports (health_probes.c). */
     struct {
         uint64_t sent_us;     /* When the last report was sent. */
-        uint64_t answered_us; /* When the last report that the peer has answered was sent. */
+        uint64_t answered_us; /* The time at which the newest answered report was sent. */
         uint64_t unanswered;
-        uint64_t valid_until_ms; /* The round trips and the clock below are outdated after this. */
+        /* `trips`, `round_trip_us` and `clock_ahead_ms` are outdated from this time on. */
+        uint64_t valid_until_ms;
         struct timings trips;
         uint32_t round_trip_us; /* The minimum of `trips`. */
         int64_t clock_ahead_ms;
     } probe;
 
-    /* Whether the peer keeps up with the log, as judged by this node as the leader of `term`.  In
-     * each *round*, the peer must store the entries up to `round_index` within a timeout of
-     * `round_ms` (member_health.c). */
+    /* The leader's record of whether the peer keeps up with the log, valid in `term`
+     * (member_health.c).  The leader checks this in rounds.  A round begins at the time `round_ms`,
+     * and the peer must then store the entries up to `round_index` before a timeout passes. */
     struct health_record {
         raft_term term;
         raft_index round_index;
         uint64_t round_ms, check_ms;
-        bool is_late;        /* True if the current round has exceeded the timeout. */
-        bool keeps_up;       /* True if neither the current nor the last round was late. */
+        bool is_late; /* True if the current round has exceeded the timeout. */
+        /* True if the peer has met the timeout in the last round and so far in the current one. */
+        bool keeps_up;
         enum health verdict; /* The peer's health at the last check. */
         uint64_t verdict_ms; /* When `verdict` last changed. */
     } health;
@@ -127,11 +139,12 @@ struct peer {
  * leader. */
 enum { REPORT_MS = 1000 };
 
-/* A peer that rejects this node's messages does so at least once in this time.  So an older
- * rejection no longer counts. */
+/* A peer that keeps rejecting this node's messages repeats its rejection at least once in this
+ * interval.  So an older rejection is out of date, and no longer counts. */
 enum { REFUSAL_VALID_MS = 10 * 1000 };
 
-/* The table has room for all members, and for as many former members and unknown nodes. */
+/* The peer table has room for MEMBERS_MAX members, plus the same number of former members and
+ * unknown nodes. */
 enum { PEERS_MAX = 2 * MEMBERS_MAX };
 
 /* Returns NULL if the peer is unknown, or if `id` is this node. */
@@ -140,18 +153,20 @@ struct peer *peers_find(const struct node *node, raft_id id);
  * Returns NULL if no peer can be evicted. */
 struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr);
 void peers_set_address(struct node *node, struct peer *peer, const char *raft_addr);
-/* Takes the address that the peer itself has stated.  If that is a new address, logs the move, and
- * from now on prefers it to the addresses in the log. */
+/* Records the address that the peer itself has reported.  If the address is new, logs the move.
+ * From then on, addresses from the Raft log no longer override the peer's address. */
 void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr);
 /* Drops non-members that have been silent for a minute, and updates the members' addresses from the
  * applied state. */
 void peers_expire(struct node *node, uint64_t now_ms);
 
-/* Whether the frame must be neither sent nor accepted, because this node is fenced: a recovered or
- * restored cluster appears to have replaced its own (membership/split_guard.h). */
+/* Returns true if the frame must not be sent or accepted, because this node is fenced.  A node is
+ * fenced when a recovered or restored cluster appears to have replaced the node's own cluster
+ * (membership/split_guard.h).  Only status reports then pass. */
 bool peers_fence_stops(const struct node *node, const struct frame *frame);
-/* Encodes the frame, and queues it on the peer's connection `lane`.  An `urgent` frame is never
- * delayed for batching.  The frame is dropped if peers_fence_stops says so. */
+/* Encodes the frame, and queues it for the peer `to`.  `lane` selects the control or the bulk
+ * connection.  An `urgent` frame is never delayed for batching.  The frame is dropped if
+ * peers_fence_stops returns true for it. */
 void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
                 const struct frame *frame);
 /* Returns the state of the connections to and from a peer, or zeros if the peer is unknown. */

@@ -1,8 +1,8 @@
-/* state_checks.c - lets the verifier of state files (verify.h) check that the state machine can
- * load a file, and reports damage that a running node finds.
+/* state_checks.c - gives the verifier of state files (verify.h) a check that the state machine can
+ * load a file.  It also reports damage that a running node finds.
  *
- * Valid checksums do not prove that the contents are usable. If a snapshot that the state machine
- * rejects were installed, every later start would fail. */
+ * Valid checksums do not prove that a file's contents are usable.  If the node installed a snapshot
+ * that the state machine rejects, every later start would fail. */
 #include "node_private.h"
 
 #include <holdfast/err.h>

@@ -63,9 +63,10 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
         copy_text(out, ADDRESS_MAX + 1, leader != NULL ? leader->http_addr : slice_text(""));
 }
 
-/* Explains why there is no leader. The witness knows of an entry at the index `mark` that this node
- * lacks, so it refuses to vote for this node. Lists the voters that may have that entry, but are
- * down or cannot lead. If there are none, another voter is about to be elected. */
+/* Records in `out` why there is no leader.  The witness refuses to vote for this node, because this
+ * node lacks the entry at the index `mark`.  The function lists the voters that may have that
+ * entry, but are down or cannot lead.  If it finds no such voter, it records nothing, because
+ * another voter is about to be elected. */
 static void note_refusal(const struct node *node, raft_index mark, struct node_status *out)
 {
     struct node_member members[MEMBERS_MAX];
@@ -220,14 +221,15 @@ uint32_t node_members(const struct node *node, struct node_member *out)
         member->blocked = peer != NULL && peer->is_blocked;
         if (peer != NULL && node->role == RAFT_LEADER)
             member->acknowledge_us = peer->pace.ack_us;
-        /* The initial configuration does not say which members are witnesses, so also use what the
-         * member reports about itself. */
+        /* The initial configuration does not say which members are witnesses (voters that store no
+         * log).  So a member also counts as a witness if its own status report says so. */
         member->witness =
             at->witness || (peer != NULL ? peer->report.witness : node_is_witness(node));
         member->can_lead = at->voter && !member->witness && health_of(node, at->id) <= HEALTH_FULL;
         member->priority = peer != NULL ? peer->report.priority : node->config.leader_priority;
-        /* A member that has moved may be unable to commit its new address until the others reach it
-         * there. So prefer the address from which it has contacted this node. */
+        /* A member that has moved may be unable to commit its new address to the log until the
+         * others can reach it at that address.  So prefer the address that the member has reported
+         * directly to this node. */
         if (peer != NULL && peer->moved)
             memcpy(member->raft_addr, peer->raft_addr, sizeof member->raft_addr);
     }
@@ -250,8 +252,8 @@ static uint32_t list_transfers(const struct node *node, struct node_transfer *ou
     return n + sender_transfers(node, out + n, NODE_TRANSFERS_MAX - n);
 }
 
-/* Returns the first index of `term` in the log, given its `last` index. Terms never decrease along
- * the log, so a binary search works. */
+/* Returns the index of the first log entry that has `term`.  `last` is the index of the last entry
+ * that has it.  Terms never decrease along the log, so a binary search works. */
 static raft_index first_index_of_term(const struct raft *raft, raft_term term, raft_index last)
 {
     raft_index low = raft_first_index(raft);
@@ -301,7 +303,8 @@ void status_complete(struct node *node, struct op *op)
         node_stats(node, op->stats);
     enum err err = op->err;
     op->done(op);
-    /* Every request ends here, so this one check reports damage that any of them has found. */
+    /* Every request completes through this function, so this single check reports any corruption
+     * that a request has found. */
     if (err == ERR_CORRUPT)
         node_damaged(node, err);
 }
@@ -311,8 +314,8 @@ bool status_redirect_to_leader(struct node *node, struct op *op)
     struct node_status status;
     ASSERT(op->status != NULL);
     node_status(node, &status);
-    /* If no leader or no address is known, a redirect would not help the client. The request then
-     * waits on this node instead. */
+    /* Do not redirect if this node is the leader, or if it does not know the leader's address.  The
+     * request then stays on this node. */
     if (status.role == RAFT_LEADER || status.leader_http[0] == '\0')
         return false;
     op->elsewhere = true;

@@ -7,11 +7,12 @@
 
 #include <holdfast/op.h>
 
-/* Fills in the outputs that the op asks for, and calls its `done`, which may free the op. The
- * caller has set op->err. */
+/* Completes the request `op`, whose `err` the caller has set.  Fills in the optional outputs that
+ * the request asks for, such as op->stats, and then calls op->done, which may free `op`. */
 void status_complete(struct node *node, struct op *op);
-/* For a request that must run on the leader. If another node leads and its client address is known,
- * completes the op with that address in op->status, and returns true. Otherwise returns false. */
+/* Redirects a request that must run on the leader.  If another node leads and its client address is
+ * known, completes `op` with that address in op->status, and returns true.  Otherwise returns
+ * false. */
 bool status_redirect_to_leader(struct node *node, struct op *op);
 
 #endif

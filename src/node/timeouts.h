@@ -19,7 +19,8 @@ static inline uint64_t node_answer_ms(const struct node *node)
     return 2 * raft_network_timeout(node->raft);
 }
 
-/* Returns how long the node waits for a write of its own before it submits the write again. */
+/* Returns the timeout after which the node resubmits an internal write (one that no client
+ * requested). */
 static inline uint64_t node_retry_ms(const struct node *node)
 {
     return max_u64(RETRY_MIN_MS, raft_commit_timeout(node->raft));

@@ -1,4 +1,5 @@
-/* claim.c - encodes, signs and ranks claims.  claim.h explains what they are for. */
+/* claim.c - encodes, signs and ranks claims.  Two processes that run on copies of one data
+ * directory exchange claims to decide which of them stops (claim.h). */
 #include "claim.h"
 
 #include <holdfast/hex.h>
@@ -43,9 +44,11 @@ struct claim claim_parse(struct slice text)
     return hex_decode(text, bytes, sizeof bytes) ? claim_decode(bytes) : (struct claim){ 0 };
 }
 
-/* Returns the first 8 bytes of the SHA-256 of the key and the claim's other fields.  The same key
- * also signs the receipts in src/node/membership/lost_writes.c.  Their signed bytes have a
- * different length, so a receipt's signature cannot be passed off as a claim's. */
+/* Computes a claim's signature: the first 8 bytes of a SHA-256 over `key` and all fields of the
+ * claim except the signature.
+ *
+ * src/node/membership/lost_writes.c signs its receipts with the same key.  A receipt and a claim
+ * differ in length, so a signature for one is never valid for the other. */
 static uint64_t signature_of(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE])
 {
     unsigned char bytes[CLAIM_SIZE], digest[SHA256_DIGEST_LENGTH];
@@ -66,8 +69,9 @@ void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own)
 {
-    /* A faulty peer can make this process sign a claim that names this process as its own rival,
-     * and then send that claim back.  Such a claim proves nothing. */
+    /* A faulty peer could make this process sign a claim against itself, and then send that claim
+     * back.  The signature would be valid although no copy is running, so a claim from this process
+     * itself does not count. */
     bool is_reflected = claim->process == own;
     return claim->rival == own && !is_reflected && claim->signature == signature_of(claim, key);
 }

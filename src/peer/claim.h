@@ -1,19 +1,20 @@
-/* claim.h - how two processes that run on copies of one data directory decide which of them stops.
+/* claim.h - if two processes run on copies of one data directory, decides which of them must stop.
  *
  * Both processes have the same member id, so each could vote and acknowledge entries in that
- * member's name.  Another member that is connected to both relays messages between them
- * (incumbent.h).  But that member may be faulty, so its word alone must not stop a node.  The two
- * processes therefore exchange signed statements, called claims:
+ * member's name.  A third node that is connected to both relays messages between them
+ * (incumbent.h).  That node may be faulty, so it must not be able to stop a process by itself.  The
+ * two processes therefore exchange signed statements, called claims.  For example, process A sends
+ * this to process B:
  *
- *     "I am process 7a, started at 10:00, in term 3 with commit index 90; my rival is process c4."
+ *     "I am process A, started at 10:00, in term 3 with commit index 90; my rival is process B."
  *
- * The signature needs the secret key in the data directory, which only a copy has.  Process c4 drew
- * its number at random after it had locked its directory, so an earlier run on that directory
- * cannot have signed the claim.  A valid claim therefore proves to process c4 that a copy runs at
- * the same time.  Process c4 stops if the claim outranks its own.
+ * Signing needs the data directory's secret key, so the signer has the same directory or a copy.  B
+ * chose its process number at random after it had locked its directory, so no earlier process on
+ * B's directory can have named B.  The claim therefore proves to B that a copy is running at the
+ * same time.  B stops if A's claim ranks higher than its own (claim_outranks).
  *
- * A process's rank never falls, and a stopped process signs nothing.  So the two never both stop,
- * however long their claims are delayed, and whichever members relay them. */
+ * A process's rank never falls, and a stopped process signs nothing.  So A and B cannot both stop,
+ * however long their claims are delayed, and whichever nodes relay them. */
 #ifndef PEER_CLAIM_H
 #define PEER_CLAIM_H
 
@@ -30,29 +31,31 @@ struct claim {
     uint64_t has_acted;
     raft_term term;
     raft_index commit;
-    uint64_t rival; /* The number of the other process, to which the claim is addressed. */
+    /* The `process` number of the other process, to which the claim is addressed. */
+    uint64_t rival;
     uint64_t signature;
 };
 
 enum {
     CLAIM_SIZE = 7 * sizeof(uint64_t),
-    /* The text has two hexadecimal digits per byte, and a terminating NUL. */
+    /* The size of a claim as text: two hexadecimal digits per byte, and a terminating NUL. */
     CLAIM_TEXT_SIZE = 2 * CLAIM_SIZE + 1,
 };
 
 /* Computes `claim->signature` over the other fields, with the data directory's secret key. */
 void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]);
-/* Returns true if `claim` proves that a copy of this process is running.  The claim must be signed
- * with this data directory's `key`, come from another process, and name `own`, this process's
- * number, as its rival. */
+/* Returns true if `claim` proves that another process is running on a copy of this data directory.
+ * The claim must be signed with this directory's `key`, must come from another process, and must
+ * have `rival` equal to `own`.  `own` is the random number that identifies this process. */
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own);
-/* Returns true if the process that signed `a` should keep running, and the one that signed `b`
- * should stop.  The criteria are, in order:
+/* Compares the claims of two processes that run on copies of one data directory.  Returns true if
+ * the signer of `a` should keep running, and the signer of `b` should stop.  The criteria are, in
+ * order:
  *
- *   1. A process that has taken part in the cluster wins over one that has not.  The term and
- *      the clock of a fresh copy prove nothing: the copy of a sole voter elects itself, and a
- *      cloned machine may have an old clock.
+ *   1. A process that has taken part in the cluster wins over one that has not.  A fresh
+ *      copy's term and start time are unreliable: a copy of a sole voter elects itself, and a
+ *      cloned machine's clock may be behind.
  *   2. The higher term wins, then the higher commit index.  The process that is behind lacks
  *      votes or acknowledgements that were given in the member's name.
  *   3. The process that started earlier wins. */

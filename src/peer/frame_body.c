@@ -21,9 +21,9 @@
 
 enum {
     LOG_INTERVAL_MS = 10 * 1000,
-    /* A body (a batch of messages) grows to at most this size, unless a single message is larger.
-     * The receiver handles only complete bodies, so on a slow link a large body delays its first
-     * messages. */
+    /* The size limit for a body (a batch of messages), unless a single message is larger.  The
+     * receiver handles a body only when all of it has arrived.  So on a slow link, a large body
+     * would delay the messages at its start. */
     BODY_BYTES = 1024 * 1024,
 };
 

@@ -24,8 +24,8 @@
 
 /* The value of the Upgrade header in the HTTP request that opens a peer connection. */
 #define STREAM_PROTOCOL "holdfast"
-/* This header holds a random number that the sending process drew at its start.  The number tells
- * apart two processes that run as the same member. */
+/* This header holds a random number that the sending process chose at startup.  If two processes
+ * run as the same member, the number tells them apart. */
 #define PROCESS_HEADER "Holdfast-Process"
 /* If two processes run on copies of one data directory, they exchange signed claims to decide which
  * one stops (claim.h).  CLAIM_HEADER holds the sender's own claim.  RIVAL_HEADER relays the claim
@@ -33,35 +33,37 @@
 #define CLAIM_HEADER "Holdfast-Claim"
 #define RIVAL_HEADER "Holdfast-Rival"
 
-/* The error code in a 503 response which says that another process with the sender's id may still
- * be connected, so the sender must wait (incumbent.h). */
+/* The error code of a 503 response that tells a connecting node to wait, because another process
+ * with the same member id may still be connected (incumbent.h). */
 #define CONTESTED_CODE "contested"
 
 /* Messages flow in only one direction on a peer connection.  The receiving node sends back only
- * these answers, each of which begins with one of these bytes. */
+ * short answers.  This enum is the first byte of an answer. */
 enum answer {
-    /* Shows the sender that the receiver is alive and reading. */
+    /* The receiver is alive and is reading the sender's messages. */
     ANSWER_PROGRESS,
-    /* Asks the sender to replace the connection.  The receiver opened it, and the receiver's
-     * certificates or keys have changed since. */
+    /* Asks the sender to replace a connection that the receiver opened, because the receiver's
+     * certificates or keys have changed since then. */
     ANSWER_RENEW,
     /* Asks the sender to open a connection for the opposite direction, because the receiver cannot
-     * connect to the sender.  The byte is ANSWER_CALL + an enum lane.  An 8-byte ticket follows,
-     * which the sender must present on the new connection. */
+     * connect to the sender.  The byte is ANSWER_CALL plus an enum lane, which selects the control
+     * or the bulk connection.  A random 8-byte ticket follows, which the sender must present on the
+     * new connection. */
     ANSWER_CALL,
     /* Confirms that a block of padding has arrived.  The sender uses padding to test whether large
      * messages get through (path_check.h). */
     ANSWER_PADDING = ANSWER_CALL + LANES,
-    /* Says that a second process uses the sender's member id.  That process's encoded claim follows
-     * (claim.h).  The sender must respond with its own claim, in place of a batch of messages. */
+    /* Tells the sender that a second process uses its member id.  A signed statement from that
+     * process follows, called a claim (claim.h).  The sender must respond with its own claim, in
+     * place of a batch of messages. */
     ANSWER_CHALLENGE,
 };
 enum { TICKET_ANSWER_SIZE = 1 + sizeof(uint64_t), CHALLENGE_ANSWER_SIZE = 1 + CLAIM_SIZE };
 
 /* On a peer connection, each batch of messages is preceded by its length, in this many bytes. */
 enum { LENGTH_PREFIX_SIZE = 4 };
-/* This value in place of a length announces PADDING_BYTES of filler, which test whether large
- * messages get through.  The receiver confirms the filler and discards it. */
+/* If a length prefix has this value, PADDING_BYTES of filler follow instead of a batch.  The filler
+ * tests whether large messages get through.  The receiver confirms it and discards it. */
 #define PADDING_PREFIX UINT32_C(0x80000000)
 /* The padding is as large as a jumbo frame, the largest packet in common networks. */
 enum { PADDING_BYTES = 9216 };
@@ -97,8 +99,8 @@ unsigned endpoint_tls_generation(const struct endpoint *endpoint);
  * and then stores the current time in `*last_ms`. */
 bool log_due(uint64_t *last_ms);
 
-/* The HTTP headers that identify this process when a peer connection is opened, in the request or
- * in the response.  The values in `at` point to `process` and `claim`. */
+/* The HTTP headers that identify this process in the request or response that opens a peer
+ * connection.  The header values in `at` point to the buffers `process` and `claim`. */
 struct process_headers {
     struct http_header at[2];
     size_t n;
@@ -106,8 +108,9 @@ struct process_headers {
 };
 void endpoint_describe_process(const struct endpoint *endpoint, struct process_headers *out);
 
-/* Accepts the peer's request to open a connection: replies with status 101 and this node's
- * envelope.  Returns the upgraded connection, or NULL if the peer has already closed it. */
+/* Accepts the peer's HTTP upgrade request.  Replies with status 101 and this node's envelope, the
+ * header that identifies the node and its cluster.  Returns the upgraded connection, or NULL if the
+ * peer has already closed it. */
 struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
                                      struct http_request *request,
                                      const struct http_tunnel_events *events);
@@ -121,12 +124,12 @@ struct sender {
     uint64_t process; /* The random id of the sender's process, or 0 if it is unknown. */
 };
 
-/* Plans the next batch (body) to send from `queue`, which must not be empty.  Sets `*n_frames` to
- * the number of frames that fit, at least one.  Returns their size in bytes, including the
- * envelope. */
+/* Works out how many frames of `queue` fit into the next batch, and sets `*n_frames` to that
+ * number, which is at least 1.  Returns the batch's size in bytes, including its header (the
+ * envelope).  `queue` must not be empty. */
 size_t body_size(const struct frame_queue *queue, uint32_t *n_frames);
-/* Writes the envelope for `n_frames` frames from this node to the peer `to`.  `out` must have room
- * for ENVELOPE_SIZE bytes. */
+/* Writes the envelope (the header of a batch of frames) for `n_frames` frames from this node to the
+ * peer `to`.  `out` must have room for ENVELOPE_SIZE bytes. */
 void body_envelope(struct endpoint *endpoint, raft_id to, uint32_t n_frames, unsigned char *out);
 /* Appends one batch (body) to `out`: an envelope for the peer `to`, and the first `n_frames` frames
  * of `queue`.  Those frames are removed from the queue. */

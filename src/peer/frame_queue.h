@@ -22,8 +22,8 @@ uint32_t frame_queue_push(struct frame_queue *queue, struct blob *frame);
 /* Returns the frame at position `i`, where 0 is the oldest.  Requires i < n.  The queue keeps its
  * reference. */
 const struct blob *frame_queue_at(const struct frame_queue *queue, uint32_t i);
-/* Removes the oldest frame, and returns it with the queue's reference.  Returns NULL if the queue
- * is empty. */
+/* Removes and returns the oldest frame, or returns NULL if the queue is empty.  The caller takes
+ * over the queue's reference to the frame. */
 struct blob *frame_queue_pop(struct frame_queue *queue);
 
 #endif

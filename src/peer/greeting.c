@@ -1,5 +1,5 @@
-/* greeting.c - formats and parses the headers of a greeting, which is the HTTP request that opens a
- * connection to a peer, and of its response. */
+/* greeting.c - formats and parses the headers of a greeting and of its response.  A greeting is the
+ * HTTP request that opens a connection to a peer. */
 #include "greeting.h"
 
 #include <holdfast/blob.h>
@@ -42,9 +42,9 @@ static bool body_begins_with(const struct http_client_response *response, const 
     return slice_has_prefix(blob_slice(response->body), slice_text(text));
 }
 
-/* A node's response is recognized by its first bytes.  An acceptance begins with the envelope's
- * magic string.  A refusal (409) is plain text, not HTML or JSON.  Any other error has this
- * program's JSON format. */
+/* Returns true if the response came from a Holdfast node, judging by the first bytes of the body.
+ * A node's acceptance begins with "HOLDFAST".  Its refusal (409) is plain text, not HTML or JSON.
+ * Its other errors are JSON that begins with ERROR_START. */
 bool greeting_is_answered_by_node(const struct http_client_response *response)
 {
     if (response->status == 409)

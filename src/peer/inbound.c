@@ -1,15 +1,15 @@
 /* inbound.c - accepts peers' connections on the raft port, and receives their messages.
  *
- * A peer opens a connection with a greeting, which is an HTTP request to upgrade it.  Once
- * accepted, the connection is a stream of bodies, each a batch of messages with a length prefix.
- * Tools and tests may instead send one body in a plain POST.
+ * A peer opens a connection with a greeting, which is an HTTP upgrade request.  After the upgrade,
+ * the peer sends batches of messages ("bodies"), each with a length prefix.  Tools and tests may
+ * instead send one body in a plain POST.
  *
- * Replies to those messages never travel on the same connection.  The node sends them on its own
- * connection to the peer (outbound_link.c), so a program that replays recorded requests receives
- * nothing.
+ * The node never replies to a message on the connection that delivered it.  Replies use the node's
+ * own connection to the peer (outbound_link.c), so a program that replays recorded requests
+ * receives nothing.
  *
- * This file also implements calling back, for a peer that this node cannot connect to
- * (inbound.h). */
+ * If this node cannot connect to a peer, it asks the peer to open that connection instead.  This
+ * file also implements these "call backs" (inbound.h). */
 #include "inbound.h"
 
 #include "claim.h"
@@ -58,8 +58,8 @@ struct stream {
     /* Owns `bev` if the peer opened the connection.  It is NULL if this node opened the connection
      * at the peer's request. */
     struct http_tunnel *tunnel;
-    /* If this node opened the connection, the value of endpoint_tls_generation that was last seen.
-     * It reveals a change of certificates or keys. */
+    /* Used only if this node opened the connection.  It is the last seen value of
+     * endpoint_tls_generation, which changes when the certificates or keys change. */
     unsigned tls_generation;
     struct sender sender;
     bool pinged; /* True if a ping has arrived and has not been answered yet. */
@@ -173,9 +173,9 @@ static struct blob *next_body(struct stream *stream, struct evbuffer *input, boo
     return NULL;
 }
 
-/* Sends one byte to show the sender that this node is still reading.  One byte answers all pings
- * that were just read.  On a slow link, pings can be stuck behind large messages, so other input is
- * also answered at regular intervals. */
+/* Sends one byte to show the sender that this node is still reading.  That byte answers all pings
+ * that were just read.  On a slow link, pings can be stuck behind large messages.  So while any
+ * input arrives, the byte is also sent at regular intervals without a ping. */
 static void report_progress(struct stream *stream)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -187,8 +187,8 @@ static void report_progress(struct stream *stream)
     stream->pinged = false;
 }
 
-/* This node accepts only one process for each peer, the incumbent.  Returns that record if `stream`
- * comes from the accepted process, and NULL otherwise. */
+/* This node accepts only one process for each peer, called the incumbent.  Returns the peer's
+ * incumbent if `stream` comes from that process, and NULL otherwise. */
 static struct incumbent *incumbent_of(const struct stream *stream)
 {
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
@@ -206,10 +206,11 @@ static bool is_evicted(const struct stream *stream)
     return peer != NULL && incumbent_excludes(&peer->address.incumbent, stream->sender.process);
 }
 
-/* Records that the peer's accepted process (the incumbent) is alive.  That process may still owe
- * the answer to a challenge, which this node sent because a second process uses the same id.  A
- * challenge or its answer can be lost with a connection, so each ping makes this node repeat the
- * challenge. */
+/* Records that the peer's accepted process (the incumbent) is alive.
+ *
+ * If a second process uses the peer's id, this node sends the incumbent a challenge (incumbent.h).
+ * The challenge or its answer can be lost when a connection breaks.  So while the answer is
+ * outstanding, each ping from the peer makes this node repeat the challenge. */
 static void note_input(struct stream *stream)
 {
     struct incumbent *incumbent = incumbent_of(stream);
@@ -223,8 +224,9 @@ static void note_input(struct stream *stream)
 }
 
 /* Passes a received batch of messages to the node, and releases the reference to `body`.  A body of
- * CLAIM_SIZE bytes is instead the sender's answer to a challenge (incumbent.h).  Returns false if
- * the node no longer accepts the sender. */
+ * exactly CLAIM_SIZE bytes is not a batch, but a signed claim.  This node asks the sender for one
+ * when a second process appears with the sender's id (incumbent.h).  Returns false if the node no
+ * longer accepts the sender. */
 static bool take_body(struct stream *stream, struct blob *body)
 {
     _Static_assert((int)CLAIM_SIZE < (int)ENVELOPE_SIZE, "a claim is recognized by its size");
@@ -242,7 +244,7 @@ static bool take_body(struct stream *stream, struct blob *body)
 }
 
 /* Handles the data that has arrived on a connection.  Returning false closes the connection without
- * a reason.  The peer learns the reason from the HTTP response when it reconnects. */
+ * telling the peer why.  The peer learns the reason from the HTTP response when it reconnects. */
 static bool on_input(void *arg, struct evbuffer *input)
 {
     struct stream *stream = arg;
@@ -305,9 +307,9 @@ void inbound_close_all(struct endpoint *endpoint)
         close_stream(stream);
 }
 
-/* Makes room for a new connection from the peer `from`.  A peer needs only two, but stale ones may
- * still be open.  If the peer is at its limit, closes the connection that buffers the most bytes,
- * or the oldest of those on a tie. */
+/* Makes room for a new connection from the peer `from`.  A peer needs only two connections, but
+ * stale ones may still be open.  If the peer already has PEER_STREAMS_MAX, this function closes the
+ * one that buffers the most bytes.  On a tie, it closes the oldest. */
 static void limit_streams(struct endpoint *endpoint, raft_id from)
 {
     struct stream *stream, *largest = NULL;
@@ -349,8 +351,8 @@ static void send_challenge(struct endpoint *endpoint, const struct incumbent *in
             answer(stream, bytes, sizeof bytes);
 }
 
-/* Closes all incoming and outgoing connections to a process of `peer` that another process has
- * replaced. */
+/* Call this when a new process has taken over the member id of `peer`.  Closes all incoming and
+ * outgoing connections with the old process. */
 static void evict_predecessor(struct endpoint *endpoint, struct peer_links *peer)
 {
     struct stream *stream, *next;
@@ -399,9 +401,10 @@ static void ask_for_call(struct endpoint *endpoint, const struct peer_links *pee
     }
 }
 
-/* Checks a connection that this node opened, in case this node's certificates or keys have changed
- * since.  Only the sending side can replace a connection without losing messages, so this function
- * asks the peer to do it.  Returns false if the peer's credentials are no longer accepted. */
+/* Checks whether this node's certificates or keys have changed since it opened the connection.  If
+ * so, the connection must be replaced.  This node only receives on it, and only the sender can
+ * replace a connection without losing messages, so the function asks the peer to replace it.
+ * Returns false if the peer's credentials are no longer accepted. */
 static bool check_tls(struct stream *stream)
 {
     unsigned generation = endpoint_tls_generation(stream->endpoint);
@@ -412,9 +415,9 @@ static bool check_tls(struct stream *stream)
     return tls_is_accepted(stream->endpoint->config.tls, stream->bev);
 }
 
-/* Reads from a connection that this node opened at the peer's request.  If the peer is no longer
- * accepted, closing only this connection would make the peer ask for another one at once.  So this
- * node also closes its outgoing connections, on which the peer sends such requests. */
+/* Reads from a connection that this node opened because the peer asked for one.  If the peer is no
+ * longer accepted, this node closes the connection, and resets its outgoing links to the peer as
+ * well.  Otherwise the peer would at once use those links to ask for a new connection. */
 static void on_called_read(struct bufferevent *bev, void *arg)
 {
     struct stream *stream = arg;
@@ -440,8 +443,8 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
     struct endpoint *endpoint = call->link->endpoint;
     struct sender sender = { .expected = call->link->to->id, .process = process };
     struct stream *stream = add_stream(endpoint, call->peers, &sender);
-    /* A live sender pings several times within this timeout, so the connection is closed only if
-     * the sender is gone. */
+    /* The peer pings several times within this read timeout, so the timeout closes the connection
+     * only if the peer is gone. */
     uint32_t ms = endpoint->config.response_timeout_ms;
     stream->bev = bev;
     stream->tls_generation = call->tls_generation;
@@ -452,9 +455,9 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
 
 /* ---- Handling the HTTP request that opens a connection */
 
-/* Returns true if the client's certificate names both the host that the sender advertises and the
- * host that this node knows for that member.  So a member cannot use its own valid certificate to
- * impersonate another member. */
+/* Returns true if the sender's TLS certificate is valid for two hosts: the one that the sender
+ * advertises, and the one that this node has on record for that member.  This keeps a member from
+ * using its own valid certificate to impersonate another member. */
 static bool certificate_matches(const struct peer_links *peer, struct http_request *request,
                                 const struct sender *sender)
 {
@@ -586,8 +589,9 @@ static void accept_body(struct endpoint *endpoint, const struct peer_table *peer
     const char *ticket = http_request_header(request, TICKET_HEADER);
     unsigned char envelope[ENVELOPE_SIZE];
     incumbent_accept(&peer->address.incumbent, applicant);
-    /* If this process replaces an earlier one of the same peer, the end of the loop iteration
-     * closes the earlier one's connections. */
+    /* If the connecting process replaces an earlier process of the same peer, the earlier process's
+     * connections must be closed.  Wake the endpoint, which closes them at the end of this event
+     * loop iteration. */
     endpoint_wake(endpoint);
     for (int i = 0; i < LANES && ticket == NULL; i++)
         link_end_backoff(&peer->links[i]);
@@ -648,8 +652,8 @@ static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
 }
 
 /* Handles the response on a connection that this node opened at the peer's request.  The
- * responder's identity is not checked here, because the node checks the envelope of each batch of
- * messages that arrives later. */
+ * responder's identity is not checked here, because every later batch of messages names its sender,
+ * and the node checks that. */
 static void on_response(void *arg, const struct http_client_response *response)
 {
     struct peer_call *call = arg;

@@ -14,8 +14,8 @@ static bool is_gone(const struct incumbent *incumbent, uint64_t now_ms, uint32_t
 }
 
 /* Schedules a challenge, which asks the connected process to prove that it is alive by signing a
- * claim against the newcomer, `applicant`.  The newcomer keeps reconnecting, so a challenge that is
- * already open keeps its start time.  Otherwise it would never time out. */
+ * claim against the newcomer, `applicant`.  The newcomer keeps reconnecting, and each attempt ends
+ * up here.  An unanswered challenge therefore keeps its start time, or it would never time out. */
 static void issue_challenge(struct incumbent *incumbent, const struct applicant *applicant,
                             uint64_t now_ms)
 {
@@ -31,9 +31,10 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
                                        const struct applicant *applicant, uint64_t now_ms,
                                        uint32_t timeout_ms)
 {
-    /* A process with a different data directory (`incarnation`) is not a copy, so it passes this
-     * check.  The node refuses it later with a more helpful reason, because the configuration
-     * records another directory for that member. */
+    /* This check only looks for a second process that runs on a copy of the connected peer's data
+     * directory.  An applicant with another directory id (`incarnation`) is not a copy, so it is
+     * admitted here.  The node refuses that applicant later with a more helpful reason, because the
+     * configuration records a different directory for the member. */
     if (!incumbent_excludes(incumbent, applicant->process) ||
         applicant->incarnation != incumbent->incarnation || is_gone(incumbent, now_ms, timeout_ms))
         return APPLICANT_ADMITTED;
@@ -51,8 +52,10 @@ void incumbent_accept(struct incumbent *incumbent, const struct applicant *appli
                                      .must_evict = incumbent->process != 0 };
 }
 
-/* The answer proves that the connected process is alive only if it names the current newcomer as
- * its rival.  An answer to an earlier challenge may have been signed before that process died. */
+/* A second process has appeared under the peer's id, so this node has challenged the connected
+ * process to show that it is alive.  The answer counts only if it names that second process as its
+ * rival.  An answer to an earlier challenge proves nothing, because the connected process may have
+ * died since signing it. */
 void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer)
 {
     if (answer->process != incumbent->process || answer->rival != incumbent->challenge.process)

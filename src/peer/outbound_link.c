@@ -1,19 +1,19 @@
 /* outbound_link.c - one outgoing connection to a peer: connecting, sending, detecting a dead peer,
  * and reconnecting with backoff.
  *
- * The connection begins with a greeting, an HTTP upgrade request whose envelope identifies this
- * node.  If the peer accepts with status 101, HTTP ends.  The connection then carries bodies, which
- * are batches of frames (encoded messages), each prefixed with its size.  No frame leaves earlier,
- * so the frames that are queued when a greeting fails have certainly not been sent.
+ * The connection begins with a greeting: an HTTP upgrade request that identifies this node.  If the
+ * peer accepts with status 101, HTTP ends.  The connection then carries bodies.  A body is a batch
+ * of frames (encoded messages), and is prefixed with its size.  No frame is sent before the peer
+ * has accepted.  So if a greeting fails, the queued frames have certainly not been sent.
  *
- * A size of 0 is a ping.  The peer answers pings, and also answers while it receives a large body,
- * because pings wait behind that body on a slow link.  If several pings in a row get no answer, the
- * connection is closed.
+ * A size of 0 is a ping, which the peer answers.  On a slow link, pings can be stuck behind a large
+ * body, so the peer also sends answers while it receives such a body.  If several pings in a row
+ * get no answer, the connection is closed.
  *
  * When certificates or keys have changed, the connection is renewed without losing frames.  The
- * link stops sending, waits until the peer has read everything and closed, and connects again.  A
- * connection that the peer opened is replaced in the same way, as soon as this node can connect to
- * the peer itself. */
+ * link stops sending, waits until the peer has read everything and closed its end, and connects
+ * again.  A connection that the peer opened is replaced in the same way, as soon as this node can
+ * connect to the peer itself. */
 #include "outbound_link.h"
 
 #include "claim.h"
@@ -39,10 +39,11 @@
 enum {
     CONTROL_FRAMES_MAX = 256,
     CONTROL_BYTES_MAX = 1024 * 1024,
-    /* The bulk queue holds one message for each write that can be waiting in a node. */
+    /* The bulk connection's queue has room for one message per client write that a node may have
+     * pending. */
     BULK_FRAMES_MAX = 16 * 1024,
-    /* This is room for three messages of the maximum size: a log entry, a write's result and a
-     * forwarded write. */
+    /* The bulk queue has room for three messages of the maximum size: a log entry, a write's result
+     * and a forwarded write. */
     BULK_BYTES_MAX = 3 * PEER_BODY_MAX,
     /* While the connection's output buffer holds this many bytes, further messages stay in the
      * queue. */
@@ -51,8 +52,8 @@ enum {
     LINGER_BYTES = 64 * 1024,
     BACKOFF_MIN_MS = 50, /* The first delay before a reconnect.  Each further failure doubles it. */
     BACKOFF_MAX_MS = 1000,
-    /* A connection that had to fall back to another cluster key is replaced after this many ping
-     * intervals, to try the first key again. */
+    /* If the peer rejected our first cluster key and the connection uses another key, the link
+     * reconnects after this many ping intervals to try the first key again. */
     KEY_TICKS = 8,
     IO_SIZE = 1024 * 1024,
 };
@@ -171,18 +172,19 @@ static void fail(struct link *link)
 
 /* ---- Detecting that the network drops large packets (path_check.h) */
 
-/* Returns true if the peer's control connection works.  That connection uses only small TCP
- * segments.  So if it works while the bulk connection is stuck, the likely cause is the packet
- * size, not the peer. */
+/* Returns true if the control connection to the peer works.  That connection uses only small TCP
+ * segments.  If it works while the bulk connection (for log entries) is stuck, the peer is fine,
+ * and the network probably drops large packets. */
 static bool peer_answers(const struct address *peer)
 {
     const struct link *control = peer->control;
     return control->state == LINK_OPEN && control->pings <= 1 && !path_loses_segments(control->bev);
 }
 
-/* Returns true if the network seems to drop this connection's large packets: a ping is unanswered
- * and the kernel is retransmitting, although the peer answers on the control connection.  The link
- * then reconnects with small TCP segments without waiting for the full timeout. */
+/* Returns true if the network seems to drop this connection's large packets.  The signs are that a
+ * ping is unanswered and the kernel is retransmitting, although the peer still answers on the
+ * control connection.  In that case the link does not wait for the full timeout, but reconnects
+ * with small TCP segments. */
 static bool loses_full_segments(const struct link *link)
 {
     return link->full_segments && link->pings > 0 && path_loses_segments(link->bev) &&
@@ -202,9 +204,9 @@ static struct http_client_request request_on(const struct link *link)
                                          .response_timeout_ms = config->response_timeout_ms };
 }
 
-/* Records that the bulk connection got stuck while the control connection works, which suggests
- * that large packets are dropped.  A failed attempt to connect does not count if this node cannot
- * connect to the peer at all (`one_way`). */
+/* Records a stall if the bulk connection (for log entries) is stuck while the peer still answers on
+ * the control connection.  That suggests that the network drops large packets.  A stuck attempt to
+ * connect does not count if this node cannot open any connection to the peer (`one_way`). */
 static void note_stall(struct link *link)
 {
     bool is_open = link->state != LINK_CONNECTING;
@@ -213,8 +215,8 @@ static void note_stall(struct link *link)
         path_on_stall(&link->to->path, is_open && !link->full_segments);
 }
 
-/* Returns true while the bulk connection must send padding, to show that large messages get through
- * after a stall. */
+/* Returns true if this is a bulk link that has recently stalled, and must still send padding to
+ * prove that large messages get through (path_check.h). */
 static bool is_on_trial(const struct link *link)
 {
     return link->lane == LANE_BULK && link->to->path.paddings_due > 0;
@@ -296,8 +298,8 @@ static void renew(struct link *link)
 static void on_written(struct bufferevent *bev, void *arg)
 {
     struct link *link = arg;
-    /* libevent runs this callback later than the write that emptied the buffer, so check that no
-     * data was added since. */
+    /* libevent calls this some time after the output buffer became empty, so more data may have
+     * been added meanwhile. */
     if (evbuffer_get_length(bufferevent_get_output(bev)) == 0) {
         bufferevent_disable(bev, EV_WRITE);
         if (link->state == LINK_RENEWING)
@@ -308,9 +310,10 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- Reading the peer's answers */
 
-/* The peer reports that a second process uses this node's id, and has relayed that process's claim
- * (claim.h).  Checks that claim, and responds with this process's own.  The response is skipped if
- * the output buffer is full, so that a peer which never reads cannot make the buffer grow. */
+/* Handles the peer's report that a second process uses this node's id.  `challenge` is the other
+ * process's signed statement (claim.h).  Checks it, and responds with this process's own claim.
+ * The response is skipped if the output buffer is full, so that a peer that never reads cannot make
+ * the buffer grow. */
 static void answer_challenge(struct link *link, const struct claim *challenge)
 {
     struct endpoint *endpoint = link->endpoint;
@@ -340,9 +343,9 @@ static size_t answer_size(unsigned char type)
     return is_call_request(type) ? TICKET_ANSWER_SIZE : 1;
 }
 
-/* Handles the short answers (enum answer) that the peer sends back on this connection.  Any byte
- * shows that the peer is alive.  Responding to an ANSWER_CHALLENGE costs a signature, so only the
- * last one in the buffer gets a response. */
+/* Handles the short messages (enum answer) that the peer sends back on this connection.  Any byte
+ * shows that the peer is alive.  If the buffer has several ANSWER_CHALLENGEs, only the last one
+ * gets a response, because each response must be signed. */
 static bool read_answers(void *arg, struct evbuffer *in)
 {
     struct link *link = arg;
@@ -391,9 +394,9 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     struct link *link = arg;
     (void)bev, (void)what;
     if (link->state == LINK_RENEWING && link->one_way) {
-        /* The renewed connection was one that the peer had opened, so wait for the peer to open the
-         * next one.  An attempt to connect from here could fail first, which would drop the queued
-         * messages. */
+        /* The connection has closed in order to be replaced, and it was the peer that had opened
+         * it.  So ask the peer to open the next one too.  If this node tried to connect itself,
+         * that attempt could fail first, and the queued messages would be dropped. */
         disconnect(link);
         enter(link, LINK_CONNECTING, link->endpoint->config.response_timeout_ms);
         ask_for_call(link);
@@ -401,8 +404,9 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         disconnect(link);
         endpoint_wake(link->endpoint);
     } else {
-        /* Unanswered pings show that the connection was stuck before it closed.  If the peer opened
-         * the connection, the peer's timeout may have expired before ours. */
+        /* If pings went unanswered, the connection was already stuck before it closed, so record a
+         * stall.  A peer that opened the connection may have timed out and closed it before our own
+         * timeout expired. */
         if (link->pings > 1)
             note_stall(link);
         link->key = 0;
@@ -538,16 +542,16 @@ static void on_no_response(struct link *link, const struct http_client_response 
     link->key = 0;
     update_hint(link, response, false);
     if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE) {
-        /* A TLS handshake with certificates needs large packets, so this failure may also mean that
-         * the network drops them. */
+        /* The cause may be a network that drops large packets, because a TLS handshake with
+         * certificates needs large packets. */
         note_stall(link);
     }
     ask_for_call(link);
     fail_unreachable(link, steps[response->failure], response->why);
 }
 
-/* Records that a program other than a Holdfast node answered at the peer's address, such as a
- * router or a proxy.  That counts as a failure to connect, which `note` records. */
+/* Handles an answer from a program other than a Holdfast node, such as a router or a proxy, at the
+ * peer's address.  The answer is recorded as a failure to connect, through the callback `note`. */
 static void note_other_server(struct link *link, const struct http_client_response *response,
                               void (*note)(struct address *, const char *, const char *))
 {
@@ -614,7 +618,8 @@ static void on_response(void *arg, const struct http_client_response *response)
         on_rejected(link, response);
     bool accepted = response->status == 101 && upgrade(link, response);
     if (link->state != LINK_CONNECTING || link->greeting != NULL) {
-        /* A callback into the node has changed the peer's address, which has reset this link. */
+        /* While the response was handled above, a callback into the node changed the peer's
+         * address, and that reset this link. */
         return;
     }
     update_hint(link, response, accepted);
@@ -645,12 +650,13 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     request.headers = headers;
     request.body = slice_of(envelope, sizeof envelope);
     request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
-    /* Only the link's own connection may use full-size TCP segments.  A connection opened at the
-     * peer's request always uses small ones, because the peer could not switch to them if large
-     * packets were dropped. */
+    /* Only a connection that carries this link's own messages may use full-size TCP segments.  A
+     * connection that we open at the peer's request always uses small segments, because the peer
+     * could not switch to small ones if the network dropped large packets. */
     request.full_segments = done == on_response && link->full_segments;
-    /* If the network drops large packets, each of the two nodes may have to time out in turn before
-     * it switches to small ones.  The peer is known to be alive, so halve the wait. */
+    /* If the network drops large packets, both nodes may have to time out, one after the other,
+     * before both use small segments.  Halve the timeout to speed that up if the peer is known to
+     * be alive. */
     if (request.full_segments && peer_answers(link->to))
         request.response_timeout_ms /= 2;
     return http_client_start(endpoint->base, &request, done, arg);
@@ -667,9 +673,9 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
     return post_envelope(link, key, upgrade, done, arg);
 }
 
-/* Starts to connect to the peer.  If earlier only the peer was able to open a connection
- * (`one_way`), also asks the peer to do so right away, because this node's attempt may take seconds
- * to fail. */
+/* Starts to connect to the peer.  If `one_way` is set, this node could not reach the peer last
+ * time, and the peer had to open the connection.  In that case, also asks the peer to connect right
+ * away, because this node's own attempt may take seconds to fail. */
 static void connect_link(struct link *link)
 {
     link->tls_generation = endpoint_tls_generation(link->endpoint);
@@ -705,12 +711,12 @@ void link_adopt(struct link *link, struct http_request *request, uint64_t proces
     become_open(link);
 }
 
-/* While the link uses a connection that the peer opened, it keeps testing the peer's address.  This
- * callback handles the result of such a test.
+/* When this node cannot connect to the peer, the link uses a connection that the peer opened
+ * (`one_way`), and keeps probing the peer's address.  This callback handles the result of a probe.
  *
- * If any node answers, clearing `one_way` makes the link connect by itself again, which then
- * verifies the node's identity.  But a second process with the peer's id does not count, because it
- * must not take the link away from the process that is connected. */
+ * If any Holdfast node answers, clear `one_way`.  The link then opens its own connection again, and
+ * verifies that node's identity.  The exception is an answer from a second process with the peer's
+ * id.  That process must not take the link away from the one that is connected. */
 static void on_probed(void *arg, const struct http_client_response *response)
 {
     struct link *link = arg;
@@ -729,10 +735,12 @@ static void on_probed(void *arg, const struct http_client_response *response)
 
 /* ---- Timers and flushing */
 
-/* Returns true if the open connection should be replaced by a new one.  The reasons are, in order:
+/* Returns true if the open connection should be replaced by a new one.  The reasons are, in the
+ * order of the checks:
  *
  *   - This node's certificates or keys have changed.
- *   - The peer opened the connection, and either asks to replace it or can now be reached.
+ *   - The peer opened the connection, and now either the peer asks to replace it, or this node
+ *     can reach the peer directly.
  *   - The connection should switch between small and full-size TCP segments.
  *   - The connection uses a fallback cluster key, and the peer may have the first key by now. */
 static bool must_renew(struct link *link)
@@ -765,8 +773,8 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
-        /* The peer opened this connection, so test whether this node can connect to the peer by
-         * now.  Each test uses the next cluster key. */
+        /* If the peer opened this connection, test whether this node can now connect to the peer
+         * itself.  If there are several cluster keys, the tests try them in turn. */
         if (link->tunnel != NULL && link->probe == NULL) {
             link->probe = post_envelope(link, link->ticks, "", on_probed, link);
             link->ticks++;
@@ -790,9 +798,9 @@ void link_flush(struct link *link)
 {
     if (!link->endpoint->started)
         return;
-    /* If the peer talks to another process with this node's id, keep reconnecting even with nothing
-     * to send.  The connection requests carry the signed claims that decide which process stops
-     * (claim.h). */
+    /* If the peer is connected to another process with this node's id, keep reconnecting even with
+     * nothing to send.  Each connection request carries a signed statement, from which the two
+     * processes decide which of them stops (claim.h). */
     bool must_greet = link->lane == LANE_CONTROL && link->to->contests_this_process;
     if (link->state == LINK_CLOSED && (link->queue.n > 0 || is_on_trial(link) || must_greet)) {
         connect_link(link);

@@ -32,7 +32,7 @@ enum link_state {
     LINK_CONNECTING,
     LINK_OPEN, /* The peer has accepted the connection, so messages may be sent. */
     /* The link has stopped sending, in order to replace the connection.  It waits until the peer
-     * has read everything and closes. */
+     * has read everything and has closed the connection. */
     LINK_RENEWING,
     LINK_BACKOFF /* The link waits after a failure before it connects again. */
 };
@@ -52,11 +52,11 @@ struct link {
     /* While the link uses a connection that the peer opened, this request tests whether this node
      * can connect to the peer again. */
     struct http_client *probe;
-    /* The random number that the peer must present when it opens a connection for this link, or 0
-     * if the peer was not asked to. */
+    /* If this node has asked the peer to open the connection for this link, this is the random
+     * number that the peer must present when it connects.  Otherwise it is 0. */
     uint64_t ticket;
-    /* True if the peer had to open the connection, and this node has not reached the peer's address
-     * since. */
+    /* True if this node could not connect, so that the peer opened the connection instead.  It is
+     * cleared once this node reaches the peer's address. */
     bool one_way;
     bool outdated; /* True if the peer has asked this node to replace the connection. */
     /* In LINK_OPEN, fires when the next ping is due.  In other states, fires when the state times
@@ -64,15 +64,16 @@ struct link {
     struct event *timer;
     uint32_t pings;      /* The number of pings sent since the peer last answered. */
     uint32_t backoff_ms; /* How long the link will wait after its next failure. */
-    /* The value of endpoint_tls_generation when the connection was made.  It reveals a change of
-     * certificates or keys. */
+    /* The value of endpoint_tls_generation when the connection was made.  If the current value
+     * differs, the certificates or keys have changed since. */
     unsigned tls_generation;
-    unsigned key; /* Which of this node's cluster keys the TLS handshake uses, counted from 0. */
-    /* Counts ping intervals since the connection was opened, to time the retry of the first cluster
-     * key.  It also selects the key for each `probe`. */
+    unsigned key; /* The index, from 0, of the cluster key that the TLS handshake uses. */
+    /* Counts ping intervals since the connection was opened.  If the link had to fall back to
+     * another cluster key, this count decides when it tries the first key again.  The count also
+     * selects the cluster key for each `probe` request. */
     uint32_t ticks;
-    /* True if the connection uses full-size TCP segments.  Small ones get through networks that
-     * drop large packets (path_check.h). */
+    /* True if the connection uses full-size TCP segments.  False if it uses small segments, which
+     * get through networks that drop large packets (path_check.h). */
     bool full_segments;
     /* True if the link has sent padding, to test whether large messages arrive, and the peer has
      * not confirmed it yet. */
@@ -82,8 +83,8 @@ struct link {
     struct event *linger;
     uint32_t linger_ms; /* How long messages may be delayed for batching.  0 turns the delay off. */
     bool urgent; /* True if the queued messages must be sent without the delay for batching. */
-    /* True if the queue has dropped messages since the link last sent any.  The node is notified
-     * only of the first drop. */
+    /* True if the queue has overflowed and dropped messages since the link last sent something.
+     * The node is notified only of the first such drop. */
     bool overflowed;
     /* True if messages may have been lost, and the node has not been notified yet.  transport.c
      * calls on_unreachable and clears the flag. */
@@ -99,8 +100,8 @@ struct address {
     struct http_client_hint hint;
     const struct link *control;
     struct path path;
-    /* The last failure to reach the peer.  It is cleared when a connection that this node opens is
-     * accepted. */
+    /* The last failure to reach the peer.  It is cleared when the peer accepts a connection from
+     * this node. */
     struct link_failure failure;
     bool reachable; /* True if the last log line about this peer said that it is reachable. */
     char logged_why[sizeof((struct link_failure *)0)->why];
@@ -108,14 +109,15 @@ struct address {
     struct incumbent incumbent;
     /* True once an attempt to connect to the peer has finished, with or without a response. */
     bool was_greeted;
-    /* True if the peer's last response said that it is connected to another process with this
-     * node's id. */
+    /* True if the peer said in its last response that it is connected to another process that has
+     * this node's id. */
     bool contests_this_process;
     /* True if this node cannot connect, and should ask the peer to open the connection.
      * call_back_run sends the request and clears the flag. */
     bool needs_call;
-    /* For each lane, the ticket with which the peer has asked this node to open a connection, or 0.
-     * call_back_run connects and clears the ticket. */
+    /* For each lane (kind of connection), the random number that the peer has sent with its request
+     * that this node open the connection.  It is 0 if there is no such request.  call_back_run
+     * opens the connection and clears the number. */
     uint64_t call_tickets[LANES];
 };
 
@@ -140,20 +142,22 @@ void link_end_backoff(struct link *link);
 void link_reset(struct link *link);
 
 /* Starts the HTTP upgrade request that opens a connection to the link's peer, and calls `done` with
- * the response.  `key` is the index of the cluster key to use.  `ticket` is 0, unless the peer has
- * asked for this connection and supplied a ticket. */
+ * the response.  `key` is the index of the cluster key to use.  If the peer has asked this node to
+ * open the connection, `ticket` is the random number from the peer's request.  Otherwise `ticket`
+ * is 0. */
 struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
                                http_client_fn *done, void *arg);
 /* Returns true if a request failed in the TLS handshake, and this node has another cluster key to
  * try.  `*key` is then the index of that key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key);
-/* Returns the random number that the peer must present when it opens a connection for this link.
- * Draws the number if necessary.  Returns 0 while the link has a connection. */
+/* Returns the link's ticket, and generates it if necessary.  When this node asks the peer to open
+ * the link's connection, the peer must present this random number.  Returns 0 while the link has a
+ * connection. */
 uint64_t link_ticket(struct link *link);
 /* Accepts a connection that the peer has opened for this link, and sends on it from now on.  The
- * caller must have checked the ticket in `request`.  `process` is the random id of the peer's
- * process. */
+ * caller must have checked that `request` carries the number from link_ticket.  `process` is the
+ * random id of the peer's process. */
 void link_adopt(struct link *link, struct http_request *request, uint64_t process);
 
 #endif

@@ -1,5 +1,6 @@
-/* own_claim.c - signs this process's claims, and checks the claims of a process that runs on a copy
- * of the same data directory.  claim.h explains how the claims decide which process stops. */
+/* own_claim.c - signs this process's claims, and checks those of a rival process that runs on a
+ * copy of the same data directory.  A claim is a signed statement about a process.  The two
+ * processes compare claims to decide which of them stops (claim.h). */
 #include "own_claim.h"
 
 #include <holdfast/clock.h>

@@ -13,8 +13,8 @@
  * called back (inbound.h). */
 struct peer_call {
     struct http_client *greeting; /* The HTTP request under way, or NULL if there is no attempt. */
-    /* This node's outgoing link to the same peer and on the same lane.  It supplies the address and
-     * the settings. */
+    /* This node's outgoing link to the same peer, for the same kind of traffic (control or bulk).
+     * It supplies the address and the settings. */
     struct link *link;
     const struct peer_table *peers;
     uint64_t ticket;
@@ -25,14 +25,14 @@ struct peer_links {
     struct address address;
     struct link links[LANES];
     struct peer_call calls[LANES];
-    /* When an incomplete batch of messages from this peer was last read, or 0 if that never
-     * happened. */
+    /* When a read from this peer last ended in the middle of a batch of messages, or 0 if that has
+     * never happened. */
     uint64_t partial_read_ms;
     struct peer_links *next_gone;
 };
 
-/* The table has room for all members, and for as many nodes that were recently removed or are about
- * to join. */
+/* The table has room for MEMBERS_MAX members, plus the same number of nodes that were recently
+ * removed or are about to join. */
 enum { PEER_TABLE_MAX = 2 * MEMBERS_MAX };
 
 struct peer_table {
@@ -43,7 +43,7 @@ struct peer_table {
     struct peer_links *gone;
 };
 
-/* Returns NULL if the peer is unknown. */
+/* Returns the peer with this id, or NULL if the peer is unknown. */
 struct peer_links *peer_table_find(const struct peer_table *peers, raft_id id);
 /* Adds a peer, or changes its address (host:port).  A change closes the outgoing connections.  An
  * invalid address is logged and ignored. */

@@ -9,8 +9,9 @@
 #include <holdfast/peer.h>
 
 enum {
-    /* How long to wait for a TCP connection to each peer, which allows one round trip to another
-     * continent.  A start is delayed this long if a member's machine is down. */
+    /* How long a starting node waits for a TCP connection to each peer.  This is enough for one
+     * round trip to another continent.  If a member's machine is down, startup is delayed this
+     * long. */
     CONNECT_MS = 500,
     /* How long to wait for a connected peer's first response, which takes up to four round trips
      * with TLS.  A start is delayed this long if a member accepts the connection but hangs. */
@@ -32,8 +33,8 @@ static bool must_hold(const struct endpoint *endpoint, const struct peer_table *
 {
     uint64_t age_ms = clock_monotonic_ms() - endpoint->started_ms;
     /* A peer may report that it is still connected to another process with this node's id.  If that
-     * process is dead, the peer drops it after one timeout.  So wait up to two timeouts, which
-     * leaves time to reconnect afterwards. */
+     * process is dead, the peer drops the connection after one response timeout.  Wait up to two
+     * timeouts, to leave this node time to reconnect. */
     uint64_t contest_ms = 2 * (uint64_t)endpoint->config.response_timeout_ms;
     for (uint32_t i = 0; i < peers->n; i++) {
         const struct peer_links *peer = peers->at[i];

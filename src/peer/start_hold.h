@@ -1,13 +1,14 @@
-/* start_hold.h - a process that has just started holds back its messages until its peers have had a
- * chance to object.
+/* start_hold.h - makes a newly started process hold back its messages until its peers have had time
+ * to report another process with the same member id.
  *
- * The process may be a copy of a member that is still running.  Members that are connected to the
- * original will make the copy stop (incumbent.h), but that takes a few round trips.  Meanwhile the
- * copy could form a majority with a member that has lost its connection to the original.
+ * The new process may be running on a copy of the data of a member that is still up.  Members that
+ * are connected to the original process will make the copy stop (incumbent.h), but that takes a few
+ * round trips.  Meanwhile the copy could form a majority with a member that has lost its connection
+ * to the original.
  *
- * So messages stay queued until each peer has answered the first connection request, and no peer
- * reports another process with this node's id.  Both waits are limited, because a peer may be down,
- * or may lie. */
+ * So messages stay queued until two conditions hold: each peer has answered the first connection
+ * request, and no peer reports another process with this node's id.  The wait for each condition
+ * has a time limit, because a peer may be down, or may lie. */
 #ifndef PEER_START_HOLD_H
 #define PEER_START_HOLD_H
 

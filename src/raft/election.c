@@ -14,12 +14,13 @@
 #include "timers.h"
 #include "witness.h"
 
-/* Returns true if this server may become a candidate.  Learners and non-members never campaign.  In
- * a joint configuration, "any server from either configuration may serve as leader" (paper §6).
+/* Returns true if this server may become a candidate.  Learners and non-members do not campaign.
+ * In a joint configuration, "any server from either configuration may serve as leader" (paper §6).
  *
- * A server that is being removed is an exception.  It may be the only one that holds the entry
- * which removes it, and then no other server can be elected.  So it campaigns until that entry is
- * committed, without counting its own vote (thesis 4.2.2, figure 4.6). */
+ * One non-member does campaign: a server whose removal is not committed yet.  It may be the only
+ * server that holds the entry with its removal, and then no other server can be elected.  So it
+ * campaigns until that entry is committed, without counting its own vote (thesis 4.2.2, figure
+ * 4.6). */
 bool may_campaign(const struct raft *r)
 {
     /* A server that has lost its state does not know the voters, and a witness has no log to lead
@@ -33,8 +34,8 @@ bool may_campaign(const struct raft *r)
 }
 
 /* Returns true if it is time to start an election.  The only voter of a cluster need not wait for
- * its election timeout, provided that its configuration is committed.  Before that, the leader that
- * removed the other voters may still be serving reads under its lease. */
+ * its election timeout, once the configuration that makes it the only voter is committed.  Until
+ * then, the previous leader may still be serving reads under its lease. */
 bool election_due(const struct raft *r)
 {
     if (r->now >= election_deadline(r))
@@ -84,8 +85,9 @@ void election_tick(struct raft *r)
         election_timer_reset(r, WAIT_FOR_NETWORK);
     } else if (r->role == RAFT_CANDIDATE && !r->granted[r->self]) {
         /* The candidate's own vote is not on disk yet, so its vote requests have not been sent.
-         * Keep waiting: the write for a new term would only queue behind this one, and on a disk
-         * slower than the timeout no election would ever finish. */
+         * Keep waiting instead of starting a new election.  The write for a new term would only
+         * queue behind the pending write, so no election would ever finish on a disk that is slower
+         * than the election timeout. */
         election_timer_reset(r, WAIT_FOR_VOTES);
     } else {
         campaign(r, false);
@@ -94,7 +96,7 @@ void election_tick(struct raft *r)
 
 /* Returns true if this server leads, or has "heard from a current leader within the minimum
  * election timeout" (thesis 4.2.3).  The server then refuses to vote.  Neither a higher term nor a
- * restart ends that period early, because the leader may be serving lease reads that rely on it
+ * restart ends this refusal early, because the leader may rely on it to serve reads under a lease
  * (thesis 6.4.1). */
 static bool leader_is_alive(const struct raft *r)
 {
@@ -112,11 +114,13 @@ static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 
 /* Implements "votedFor is null or candidateId" (paper, Figure 2), with two restrictions.
  *
- * A server that already knows this term's leader casts no new vote, which could only disturb.
+ * A server that already knows this term's leader casts no new vote, because the vote could only
+ * disrupt the cluster.
  *
- * In a new cluster with an empty log, a vote is not repeated for the same candidate.  The candidate
- * may have led this term, lost its disk, and now be asking again.  Once the voters have entries,
- * such a candidate is refused anyway because its log is empty (§5.4.1). */
+ * In a new cluster with an empty log, a server does not grant its vote to the same candidate twice.
+ * The candidate may have led this term, lost its disk, and now be asking again.  Once the voters
+ * have entries, a candidate that has lost its disk is refused anyway, because its log is empty
+ * (§5.4.1). */
 static bool may_vote(const struct raft *r, raft_id candidate)
 {
     if (r->vote == candidate)
@@ -124,10 +128,11 @@ static bool may_vote(const struct raft *r, raft_id candidate)
     return r->vote == 0 && r->leader == 0;
 }
 
-/* Returns true if this server should refuse a rival's pre-vote because it is asking for pre-votes
- * itself.  Between distant servers, such requests often cross.  If both were granted, the real
- * votes would split, so with equal logs the lower id wins.  The precedence lasts only one round
- * trip, so that a server which cannot be elected does not block the others. */
+/* Returns true if this server should refuse a rival's pre-vote request, because it has just sent
+ * its own.  Between distant servers, the two requests often cross.  If both were granted, the real
+ * election would end in a split vote.  So if the logs are equal, the server with the lower id wins.
+ * It keeps this precedence for only one round trip, so that a server that cannot be elected does
+ * not block the others. */
 static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
 {
     bool has_just_asked =
@@ -153,9 +158,10 @@ static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
     reply->vote_reply.candidate = msg->incarnation;
 }
 
-/* Implements the RequestVote RPC of the paper's Figure 2.  A server votes even if its own
- * configuration lacks the candidate or itself.  The candidate may know a later configuration in
- * which it needs this vote (thesis 4.1; known bug B12 in docs/internals/TESTING.md). */
+/* Implements the RequestVote RPC (Raft paper, Figure 2).  A server votes even if it or the
+ * candidate is missing from the server's configuration.  The candidate may have a later
+ * configuration in which it needs this vote (thesis 4.1; pitfall B12 in
+ * docs/internals/TESTING.md). */
 void on_vote(struct raft *r, const struct raft_msg *msg)
 {
     if (r->config.witness)
@@ -178,9 +184,10 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     bool granted = msg->term == r->term && may_vote(r, msg->from) && up_to_date(r, msg);
     if (granted)
         r->vote = msg->from;
-    /* A leader that this request has deposed also waits long enough for a whole election, even if
-     * it refuses its vote (paper §5.6).  With slow disks it would otherwise time out and depose the
-     * winner, which would then do the same in turn. */
+    /* If this request has deposed us as leader, restart the timer even though we may refuse the
+     * vote, so that the election has time to finish (paper §5.6).  With slow disks we would
+     * otherwise time out and depose the winner, and the winner would later depose its successor in
+     * the same way. */
     if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
@@ -190,27 +197,27 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     reply->vote_reply.candidate = msg->incarnation;
 }
 
-/* Returns true if the vote was requested from another data directory than this server has now.  A
- * candidate that lost its disk can reach the same term again.  A delayed vote was granted for the
- * log that it had before, and must not count for its new log (paper §5.4.1). */
+/* Returns true if the vote answers a request that this server sent when it had a different data
+ * directory.  A candidate that lost its disk can reach the same term again.  A delayed vote was
+ * granted for the candidate's old log, and must not count for its new log (paper §5.4.1). */
 static bool is_for_other_incarnation(const struct raft *r, const struct raft_msg *msg)
 {
     return msg->vote_reply.candidate != r->config.incarnation;
 }
 
-/* Returns true if votes for the current term still count.  They also count after a candidate has
- * timed out and gone back to asking for pre-votes.  A voter answers that pre-vote only after it has
- * stored and sent its vote.  So the election can still succeed, however slow the voters' disks
- * are. */
+/* Returns true if this server still counts the votes for its candidacy in the current term.  It
+ * keeps counting them after its election has timed out and it has gone back to asking for
+ * pre-votes.  A voter answers the new pre-vote request only after it has stored and sent its vote.
+ * So the election can still succeed, however slow the voters' disks are. */
 static bool awaits_votes(const struct raft *r)
 {
     return r->role == RAFT_CANDIDATE ||
            (r->role == RAFT_PRECANDIDATE && (r->granted[r->self] & GRANT_VOTE) != 0);
 }
 
-/* Counts a vote or pre-vote only for the election that requested it.  A delayed pre-vote must not
- * count as a vote, and neither must a vote from an earlier term.  If a vote or a refusal had a
- * higher term, on_message has already adopted that term. */
+/* Counts a vote or pre-vote only for the election that requested it.  Neither a delayed pre-vote
+ * nor a vote from an earlier term may count as a vote.  If the reply is a vote or a refusal with a
+ * higher term than ours, on_message has already adopted that term. */
 void on_vote_reply(struct raft *r, const struct raft_msg *msg)
 {
     bool pre = msg->vote_reply.pre;

@@ -15,12 +15,13 @@ bool election_due(const struct raft *r);
  * due. */
 void election_tick(struct raft *r);
 
-/* Starts an election, with a pre-vote first where that applies.  `transfer` is true if the
- * current leader has asked for the election. */
+/* Starts an election.  `transfer` is true if the current leader has asked for the election.  If
+ * PreVote is enabled, a pre-vote comes first, except in a transfer or when this server is the only
+ * voter. */
 void campaign(struct raft *r, bool transfer);
 
-/* Answers a request for a vote or a pre-vote.  Unlike the other message handlers, this one
- * compares and adopts the message's term itself. */
+/* Answers a request for a vote or a pre-vote.  For other messages, the caller compares the terms
+ * and adopts a higher one.  This handler does that itself. */
 void on_vote(struct raft *r, const struct raft_msg *msg);
 
 /* Counts a vote or a pre-vote.  With a majority, a pre-candidate becomes a candidate, and a

@@ -88,8 +88,8 @@ void append_refuse(struct raft *r, const struct raft_msg *msg)
 {
     raft_index conflict = terms_find(&r->log, msg->append.prev, msg->append.prev_term);
     if (conflict > msg->append.prev) {
-        /* If `prev` is compacted here, terms_find returns a later index, which is useless as a
-         * hint. */
+        /* If this server has compacted the entry `prev`, terms_find returns an index after `prev`,
+         * which is useless to the leader as a hint. */
         conflict = msg->append.prev;
     }
     raft_emit(r, RAFT_TRACE_APPEND_REFUSED, msg->from, msg->append.prev, msg->append.prev_term,
@@ -103,10 +103,10 @@ void append_refuse(struct raft *r, const struct raft_msg *msg)
 static bool prev_matches(const struct raft *r, const struct raft_msg *msg)
 {
     raft_index prev = msg->append.prev;
-    /* A compacted entry is normally committed, and so matches every leader's log.  The exception
-     * arises after thousands of terms without a commit, when the core has forgotten the terms of
-     * uncommitted entries.  Those cannot be compared, so refuse the append rather than overwrite
-     * them. */
+    /* Entries before `r->log.base` are normally compacted and committed, so they match every
+     * leader's log.  But after thousands of terms without a commit, the core forgets the terms of
+     * the oldest entries, and the base can pass the commit index.  Those uncommitted entries cannot
+     * be compared, so refuse the append rather than overwrite them. */
     if (prev < r->log.base)
         return r->log.base <= r->commit;
     return prev <= r->log.last && terms_at(&r->log, prev) == msg->append.prev_term;
@@ -166,9 +166,9 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
     reply->append_reply.match = last_new;
 }
 
-/* A heartbeat names the leader's last committed entry, so a follower learns of a commit even if no
- * further append arrives.  A follower that still lacks the entry remembers it, and commits it when
- * it arrives. */
+/* Handles a heartbeat.  The heartbeat names the leader's last committed entry, so a follower learns
+ * of a commit even if no further append arrives.  If the follower still lacks that entry, it
+ * remembers the position, and commits the entry on arrival. */
 void on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     follow_leader(r, msg->from);

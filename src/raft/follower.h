@@ -14,7 +14,7 @@ raft_index find_contradiction(const struct raft *r, const struct raft_msg *msg,
  * its election timer, and renews its promise not to vote for another server. */
 void follow_leader(struct raft *r, raft_id leader);
 
-/* Replies to the append `msg` with a refusal, which includes a hint where the leader should
+/* Refuses the append `msg`.  The reply includes a hint that tells the leader from which index to
  * retry. */
 void append_refuse(struct raft *r, const struct raft_msg *msg);
 
@@ -22,7 +22,8 @@ void append_refuse(struct raft *r, const struct raft_msg *msg);
  * the entry that precedes them. */
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries);
 
-/* Takes over the leader's commit index where that is safe, and replies to the heartbeat. */
+/* Advances the commit index to the leader's, once this server has the committed entry, and replies
+ * to the heartbeat. */
 void on_heartbeat(struct raft *r, const struct raft_msg *msg);
 
 #endif

@@ -45,10 +45,10 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now)
     return members_reached(r, contact);
 }
 
-/* Returns when a member that last answered at `contact` counts as silent for too long.  A member
- * that has not answered since this server became leader, or last changed the configuration, is
- * timed from that moment (`quorum_since`).  Such a member gets the longer timeout, because it must
- * write the new term to disk before it answers. */
+/* Returns the time at which a member that last answered at `contact` has been silent for too long.
+ * `quorum_since` is when this server became leader, or last changed the configuration.  A member
+ * that has not answered since then is timed from `quorum_since`.  It gets the commit timeout, which
+ * is longer, because it must write the new term to disk before it answers. */
 raft_msec contact_deadline(const struct raft *r, raft_msec contact)
 {
     raft_msec deadline = contact > r->quorum_since ? contact + raft_network_timeout(r)
@@ -92,13 +92,15 @@ raft_msec leader_deadline(const struct raft *r)
     return deadline;
 }
 
-/* Called when a follower has answered a heartbeat, to recover from lost messages.  A witness gets
- * the last position to acknowledge again, and a follower that needs a snapshot gets the offer
- * again.
+/* Recovers from lost messages when a follower has answered a heartbeat.  For a witness, the leader
+ * resends the log position to acknowledge.  For a follower that needs a snapshot, it repeats the
+ * offer of a snapshot.
  *
- * If appends are unanswered, the leader sends an append without entries.  The follower accepts it
- * only if the earlier entries have arrived, so large batches are resent only when they were really
- * lost.  Reads cause extra heartbeats, so `retried` limits all this to once per heartbeat
+ * If appends are unanswered, the leader sends an append without entries.  The follower accepts that
+ * append only if the earlier entries have arrived, so large batches are resent only when they were
+ * really lost.
+ *
+ * Reads cause extra heartbeats, so the flag `retried` allows only one retry per heartbeat
  * interval. */
 static void retry_replication(struct raft *r, uint32_t slot)
 {

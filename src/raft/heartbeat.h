@@ -8,8 +8,8 @@
  * `to_witnesses` is true. */
 void heartbeat_all(struct raft *r, bool to_witnesses);
 
-/* Returns the time at which a member counts as silent for too long.  `contact` is when the
- * member last answered, or 0 if it has not. */
+/* Returns the time at which the leader will consider a member to have been silent for too long.
+ * `contact` is when the member last answered, or 0 if it never has. */
 raft_msec contact_deadline(const struct raft *r, raft_msec contact);
 
 /* Handles the event RAFT_TICK on a leader.  Steps down if no majority answers, aborts an overdue

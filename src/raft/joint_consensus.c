@@ -90,8 +90,9 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
     return true;
 }
 
-/* Returns the id of a member's data directory, from the configuration or else from the member's
- * replies.  Returns 0 if it is not recorded and the member has not replied yet. */
+/* Returns a member's incarnation, which is the id of its data directory.  The id comes from the
+ * configuration, or else from the member's replies.  Returns 0 if the configuration lacks the id
+ * and the member has not replied yet. */
 static raft_incarnation incarnation_of(const struct raft *r, raft_id id)
 {
     uint32_t i = members_find(&r->members, id), slot = raft_slot(r, id);
@@ -117,9 +118,9 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
     return true;
 }
 
-/* Returns true if `new` turns a witness (a member without a log) into a full member, or the
- * reverse.  That is forbidden, except for a learner whose data directory the leader has never
- * seen. */
+/* Returns true if `new` illegally turns a witness (a member without a log) into a full member, or
+ * the reverse.  Such a change is legal only for a learner whose data directory id (incarnation) the
+ * leader has never seen. */
 static bool changes_witness_flag(const struct raft *r, const struct raft_members *new)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
@@ -148,10 +149,10 @@ static void append_members(struct raft *r, const struct raft_members *members)
     replicate_to_all(r);
 }
 
-/* Appends the first log entry of a new cluster, which is its configuration.  All initial members
- * have voted for this server, and each vote named the voter's data directory.  The first log entry
- * records those directories.  From then on, a member that comes back with another directory does
- * not count. */
+/* Appends the first log entry of a new cluster, which holds its configuration.  All initial members
+ * have voted for this server, and each vote carried the id of the voter's data directory (its
+ * incarnation).  The entry records those ids, so that a member that later returns with a different
+ * directory is not counted. */
 void change_bootstrap(struct raft *r)
 {
     struct raft_members first = r->members;
@@ -170,7 +171,7 @@ void change_bootstrap(struct raft *r)
  *
  * A new leader must also first commit an entry of its own term.  Until then, another server may
  * hold an earlier leader's change that this leader does not know (Ongaro, raft-dev mailing list,
- * 2015; known bug B29 in docs/internals/TESTING.md). */
+ * 2015; pitfall B29 in docs/internals/TESTING.md). */
 static bool is_busy(const struct raft *r)
 {
     bool under_way = members_latest_index(r) > r->commit || r->members.joint;
@@ -191,8 +192,8 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
         return RAFT_BUSY;
     if (!members_differ(&r->members, &new) || !enter_joint(&r->members, &new, &next))
         return RAFT_INVALID;
-    /* If the voters stay the same, so do the majorities.  A change of only learners or the cluster
-     * version therefore skips the joint configuration. */
+    /* A change that affects only learners or the cluster version needs no joint configuration,
+     * because the voters, and thus the majorities, stay the same. */
     if (!voters_differ(&r->members, &new) && !voters_differ(&new, &r->members)) {
         struct raft_members joint = next;
         leave_joint(&joint, &next);

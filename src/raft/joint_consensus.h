@@ -4,8 +4,8 @@
 
 #include <holdfast/raft.h>
 
-/* Handles the event RAFT_CHANGE, by appending the first configuration on the way to `wanted`.
- * raft.h lists the possible results. */
+/* Handles the event RAFT_CHANGE: starts the change to the members `wanted` by appending a
+ * configuration entry.  raft.h lists the possible results. */
 enum raft_status on_change(struct raft *r, const struct raft_members *wanted);
 
 /* Appends the first entry of a new cluster, which is its configuration.  The first leader calls

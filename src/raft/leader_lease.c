@@ -23,8 +23,8 @@
 
 /* ---- On the leader */
 
-/* Shortens a follower's promise by a tenth, because the follower's clock may run faster than the
- * leader's. */
+/* Returns nine tenths of `ms`, the time for which a follower has promised not to vote.  The leader
+ * relies on only that much, because the follower's clock may run faster than its own. */
 static raft_msec without_margin(raft_msec ms)
 {
     return ms * 9 / 10;
@@ -49,9 +49,10 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
         p->timed_round = r->round;
         p->timed_sent_at = r->now;
     }
-    /* If a majority last confirmed this leader before the follower's ping arrived, a newer leader
-     * may have committed entries in between.  Report that gap, so that the follower does not
-     * overrate the commit index. */
+    /* Echoing the follower's ping tells the follower that the commit index was current when it sent
+     * the ping.  But the leader is sure of that only up to `confirmed`, when a majority last
+     * followed it.  A newer leader may have committed entries since.  So also report how long
+     * before the ping's arrival that was. */
     raft_msec behind = confirmed < p->ping_received ? p->ping_received - confirmed : 0;
     if (p->ping == 0 || confirmed == 0 || behind > UINT32_MAX)
         return;
@@ -75,12 +76,13 @@ void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply)
         p->promised_until = p->timed_sent_at + without_margin(promised);
 }
 
-/* Returns until when a majority has promised not to elect another leader.  A leader has no lease
- * before it has committed an entry of its own term.  Until then, its commit index may lack writes
- * that an earlier leader has acknowledged (thesis 6.4).
+/* Returns the time until which a majority has promised not to elect another leader, or 0 if this
+ * server has no lease.  A leader has no lease until it has committed an entry of its own term.
+ * Before that, its commit index may not cover writes that an earlier leader has acknowledged
+ * (thesis 6.4).
  *
- * It also has no lease after it has sent TimeoutNow, because voters may elect the receiver in spite
- * of their promises: "a leader should expire its lease before transferring leadership". */
+ * A leader also has no lease after it has sent TimeoutNow, because voters may elect the receiver in
+ * spite of their promises: "a leader should expire its lease before transferring leadership". */
 raft_msec raft_lease(const struct raft *r)
 {
     if (r->role != RAFT_LEADER || !read_knows_commit(r) || r->sent_timeout_now)
@@ -93,8 +95,10 @@ raft_msec raft_lease(const struct raft *r)
 
 /* ---- On a follower */
 
-/* The heartbeat echoes this follower's latest ping.  So its commit index covers all entries
- * committed before the ping was sent, less the leader's own uncertainty, `behind_ms`. */
+/* Updates the time as of which this follower's commit information is known to be current.  The
+ * heartbeat echoes the follower's latest ping, so the heartbeat's commit index covers all entries
+ * committed up to `behind_ms` before the ping was sent.  `behind_ms` allows for the time since a
+ * majority last confirmed the leader. */
 static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
     raft_msec behind = heartbeat->heartbeat.behind_ms;
@@ -104,16 +108,17 @@ static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
     r->fresh_commit = heartbeat->heartbeat.commit;
 }
 
-/* Fills in the follower's promise not to vote for another server, on which the leader's lease
- * rests.  A follower withholds its vote for a leader's sake only if `check_quorum` is on (on_vote
- * in election.c).  Without that option it promises 0 ms. */
+/* Fills in the follower's promise not to vote for another server.  The leader's lease depends on
+ * this promise.  Only with `check_quorum` does a follower refuse votes while it has a leader
+ * (on_vote in election.c).  So without that option it promises 0 ms. */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply)
 {
     uint64_t pong = heartbeat->heartbeat.pong;
     if (pong == r->ping)
         on_pong(r, heartbeat);
-    /* Start a new ping if the leader has echoed the current one, or knows of none.  If it echoed an
-     * older ping, the current one is still on its way. */
+    /* Each heartbeat reply carries a ping number, which the leader echoes as `pong`.  Start a new
+     * ping if the leader has echoed the current ping, or has received none yet.  If the leader
+     * echoed an older ping, the current ping is still on its way. */
     if (pong == r->ping || pong == 0) {
         r->ping++;
         r->ping_sent = r->now;

@@ -1,5 +1,6 @@
-/* leader_lease.h - the parts of heartbeats and their replies that maintain the leader's lease
- * (thesis 6.4.1), and that let followers measure how stale their data is. */
+/* leader_lease.h - fills in and reads the timing fields of heartbeats and heartbeat replies.  These
+ * fields maintain the leader's lease (thesis 6.4.1), and let followers measure how stale their data
+ * is. */
 #ifndef RAFT_LEADER_LEASE_H
 #define RAFT_LEADER_LEASE_H
 
@@ -10,8 +11,9 @@
  * is known, or this server is not the leader. */
 raft_msec lease_confirmed(const struct raft *r, raft_msec now);
 
-/* Call on the leader for each outgoing heartbeat.  Notes the send time, and fills in the
- * heartbeat's `pong` and `behind_ms`.  `confirmed` is the result of lease_confirmed. */
+/* Call on the leader for each outgoing heartbeat.  Records the send time, and fills in the
+ * heartbeat's `pong` and `behind_ms`, from which the follower learns how stale its commit index is.
+ * `confirmed` is the result of lease_confirmed. */
 void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
                              struct raft_msg *heartbeat);
 
@@ -19,8 +21,9 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
  * to vote for another server. */
 void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply);
 
-/* Call on a follower for each heartbeat.  Writes into `reply` for how long this server will not
- * vote for another server, and the `ping` number that the leader is to echo. */
+/* Call on a follower for each heartbeat.  Fills in two fields of `reply`: the time for which this
+ * server promises not to vote for another server, and the `ping` number that the leader is to
+ * echo. */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply);
 
 #endif

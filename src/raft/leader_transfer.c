@@ -27,8 +27,8 @@ uint32_t transfer_most_advanced(const struct raft *r)
     return best;
 }
 
-/* "The prior leader stops accepting new client requests ... fully updates the target server's log
- * to match its own" (thesis 3.10).  Only then can the target be sure to win the election. */
+/* Sends TimeoutNow to the target of a leadership transfer, once the target has the leader's whole
+ * log.  Only then can the target be sure to win the election (thesis 3.10). */
 void transfer_advance(struct raft *r)
 {
     if (r->transfer_to == 0 || r->transfer_sent)
@@ -78,9 +78,9 @@ void transfer_end(struct raft *r)
     r->transfer_sent = false;
 }
 
-/* Starts an election at once, because the leader wants to hand over to this server.  A server that
- * is a candidate in the message's term ignores the request.  A real transfer begins with appends or
- * heartbeats from this term's leader, which would have made the server a follower. */
+/* Handles TimeoutNow: the leader wants to hand over to this server, so start an election at once.
+ * A candidate in the message's term ignores the message.  In a real transfer, the leader's earlier
+ * appends or heartbeats would already have turned the candidate into a follower. */
 void on_timeout_now(struct raft *r, const struct raft_msg *msg)
 {
     if (!may_campaign(r) || r->role == RAFT_CANDIDATE || r->role == RAFT_LEADER) {

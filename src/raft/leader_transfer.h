@@ -4,8 +4,9 @@
 
 #include <holdfast/raft.h>
 
-/* Handles the event RAFT_TRANSFER.  Returns RAFT_BUSY during another transfer, and RAFT_INVALID
- * unless the target is another voter that stores the log. */
+/* Handles the event RAFT_TRANSFER.  Returns RAFT_BUSY if a transfer is already in progress.
+ * Returns RAFT_INVALID if the target is this server, is not a voter, or is a witness (a voter
+ * without a log). */
 enum raft_status on_transfer(struct raft *r, raft_id to);
 
 /* Returns the position in `r->members` of the other voter with the longest matching log, or

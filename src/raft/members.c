@@ -84,9 +84,9 @@ bool raft_is_only_voter(const struct raft *r)
     return slot_is_voter(r, r->self);
 }
 
-/* Returns true while a new cluster waits for its first leader.  A log entry proves that the cluster
- * has had its first leader.  On a witness, which has no log, a position reported by a leader
- * (`mark`) proves the same. */
+/* Returns true while a new cluster waits for its first leader.  Any log entry proves that there has
+ * been a leader.  A witness has no log, so there the proof is `mark`, a log position that a leader
+ * has reported to it. */
 bool members_bootstrapping(const struct raft *r)
 {
     return r->members.bootstrapping && r->log.last == r->log.base && r->mark.index == 0;
@@ -108,8 +108,8 @@ bool members_leaving(const struct raft *r)
     return i < before->n && (before->at[i].voter || before->at[i].old_voter);
 }
 
-/* "Agreement (for elections and entry commitment) requires separate majorities from both the old
- * and new configurations" (paper §6). */
+/* In a joint configuration, "agreement (for elections and entry commitment) requires separate
+ * majorities from both the old and new configurations" (Raft paper, §6). */
 uint64_t members_reached(const struct raft *r, const uint64_t *values)
 {
     uint64_t new[RAFT_MEMBERS_MAX] = { 0 }, old[RAFT_MEMBERS_MAX] = { 0 };
@@ -121,9 +121,9 @@ uint64_t members_reached(const struct raft *r, const uint64_t *values)
         if (r->members.joint && member->old_voter)
             old[n_old++] = values[i];
     }
-    /* The first election of a new cluster needs all voters.  If a majority were enough, one of its
-     * servers could lose its disk, and then elect a second "first" leader together with the servers
-     * that had not voted. */
+    /* The first election of a new cluster needs the votes of all voters.  Suppose that a majority
+     * were enough.  A server of that majority could then lose its disk, forget its vote, and elect
+     * a second "first" leader together with the servers that had not voted. */
     if (members_bootstrapping(r))
         return quorum_of_all(new, n_new);
     uint64_t reached = quorum_reached(new, n_new);
@@ -192,8 +192,9 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     add_members(r);
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
-        /* A removed witness keeps no slot.  The leader would no longer know that it is a witness,
-         * and would send it log entries. */
+        /* A leader keeps a slot for a removed member for a while, but not for a removed witness.
+         * The leader would no longer know that the member is a witness, and would send it log
+         * entries. */
         bool was_witness = i < before->n && before->at[i].witness;
         if (slot == r->n_slots && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], departed[i].index > 0 ? departed[i].index : r->members_index);
@@ -211,8 +212,9 @@ void members_become_leader(struct raft *r)
     add_members(r);
     if (r->n_configs < 2)
         return;
-    /* An earlier leader appended the latest configuration, which is not known to be committed.  The
-     * members that it removes need slots too, so that they receive that entry. */
+    /* The latest configuration was appended by an earlier leader, and is not known to be committed.
+     * Keep replicating to the members that it removes, so that they receive that entry and learn of
+     * their removal. */
     const struct raft_members *before = &r->configs[r->n_configs - 2].members;
     for (uint32_t i = 0; i < before->n; i++) {
         if (raft_slot(r, before->at[i].id) == r->n_slots && !before->at[i].witness)
@@ -238,9 +240,9 @@ static void remove_slot(struct raft *r, uint32_t slot)
         r->self--;
 }
 
-/* In the paper, a removed server never learns of its removal.  Here the leader keeps sending it the
- * log for a few timeouts after the removal is committed, but does not count its replies towards a
- * majority. */
+/* Stops replicating to removed servers, a few timeouts after their removal is committed.  Until
+ * then the leader keeps sending them the log, so that they learn of their removal, which they never
+ * do in the Raft paper.  Their replies do not count towards a majority. */
 void members_forget_departed(struct raft *r)
 {
     for (uint32_t end = r->n_slots; end > r->members.n; end--) {
@@ -360,8 +362,9 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
         old++;
     struct raft_config_at base = { .index = last, .members = *members };
     n = r->n_configs - old;
-    /* All known configurations are newer than the snapshot, which happens only if the history has
-     * overflowed.  Drop the oldest to make room for the snapshot's configuration. */
+    /* If `old` is 0, all known configurations are newer than the snapshot.  That happens only after
+     * `configs` has overflowed.  Drop the oldest one to make room for the snapshot's
+     * configuration. */
     if (old == 0) {
         ASSERT(n > 0);
         old = 1;

@@ -37,17 +37,18 @@ bool members_have_other_incarnation(const struct raft *r, raft_id id, raft_incar
  * to be committed. */
 bool members_leaving(const struct raft *r);
 
-/* Returns the largest number that a majority of the voters has reached.  `values` has one
- * element per member, such as its match index.  A joint configuration needs both majorities, and
- * a new cluster's first election needs all voters. */
+/* Returns the largest number that a majority of the voters has reached or exceeded.  `values` has
+ * one number for each member, such as its match index.  A joint configuration needs both
+ * majorities.  In a new cluster's first election, all voters are needed instead of a majority. */
 uint64_t members_reached(const struct raft *r, const uint64_t *values);
 
 /* Returns the log index of the latest configuration, committed or not, or 0 if that is the one that
  * raft_init was given. */
 raft_index members_latest_index(const struct raft *r);
 
-/* Returns the highest index known to be committed.  That is the commit index, or the index of a
- * configuration entry that must be committed because later configurations follow it. */
+/* Returns the highest index known to be committed.  This is normally the commit index.  But a
+ * configuration entry is known to be committed once a later configuration follows it, so the result
+ * can be the higher index of such an entry. */
 raft_index members_known_commit(const struct raft *r);
 
 /* Loads the configurations from `boot`.  Call after terms_init has loaded the log. */

@@ -72,8 +72,8 @@ void progress_sent_partly(struct progress *p, raft_index last)
     if (last < p->match)
         last = p->match;
     if (p->state != PROGRESS_REPLICATE || last >= p->next - 1) {
-        /* There is nothing to take back if `next` was not advanced past `last`.  Only the state
-         * PROGRESS_REPLICATE advances `next` when it sends. */
+        /* If `next` was not advanced past `last`, there is nothing to undo.  Sending advances
+         * `next` only in the state PROGRESS_REPLICATE. */
         return;
     }
     bool shortened = false;

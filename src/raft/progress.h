@@ -32,19 +32,19 @@ struct progress {
     /* The paper's nextIndex: the next entry to send.  It is always above `match`. */
     raft_index next;
     enum progress_state state;
-    /* True while the leader waits for the reply to a probing append or a snapshot offer, and so
-     * sends no other. */
+    /* True while the leader waits for the reply to a probing append or a snapshot offer.  Meanwhile
+     * the leader sends no further probe or offer. */
     bool probe_sent;
-    /* True if the last probing append had no entries, so that even a positive reply may not raise
-     * `match`. */
+    /* True if the last probing append had no entries.  A successful reply to an empty probe can
+     * leave `match` unchanged. */
     bool probe_empty;
     /* True if appends have gone unanswered for a whole heartbeat interval.  It is updated once per
      * interval, and is only set in PROGRESS_REPLICATE. */
     bool is_overdue;
     /* True if the leader has already repeated an unanswered message in this heartbeat interval. */
     bool retried;
-    /* True if the leader has gone back to resend the appends in flight.  Further refusals are then
-     * ignored, until `match` rises or the heartbeat interval ends. */
+    /* True if the leader has started to resend the unacknowledged appends.  It then ignores further
+     * refusals from this member, until `match` rises or the heartbeat interval ends. */
     bool resent;
     bool unreachable; /* True from a RAFT_UNREACHABLE event until the member's next reply. */
     /* If the member is a witness (a voter without a log), the highest index that it was asked to
@@ -53,20 +53,21 @@ struct progress {
     raft_msec contact; /* When the member last replied in this term, or 0 if it has not. */
     uint64_t round;    /* The highest heartbeat sequence number that the member has echoed. */
 
-    /* For its lease, the leader remembers the send time of one heartbeat at a time.  `timed_round`
-     * is that heartbeat's sequence number, or 0 if none is being timed.  A reply to that heartbeat
-     * or to a later one ends the measurement. */
+    /* To compute its lease, the leader times one heartbeat at a time.  `timed_round` is the
+     * sequence number of the heartbeat being timed, or 0 if there is none.  The timing ends when
+     * the member answers that heartbeat or a later one. */
     uint64_t timed_round;
     raft_msec timed_sent_at; /* When the heartbeat `timed_round` was sent. */
-    /* The send time of the last timed heartbeat that the member answered, or 0.  The member still
-     * followed this leader after that time. */
+    /* The send time of the last timed heartbeat that the member answered, or 0.  The answer proves
+     * that the member still followed this leader at that time. */
     raft_msec followed_at;
     /* The member has promised to vote for no other server until this time, on the leader's
      * clock. */
     raft_msec promised_until;
 
-    /* The `ping` number from the member's latest heartbeat reply, or 0.  The next heartbeat echoes
-     * it, which lets the member measure how stale its data is. */
+    /* The `ping` number from the member's latest heartbeat reply, or 0.  The leader echoes the
+     * number in its next heartbeat, so that the member can measure how stale the member's data
+     * is. */
     uint64_t ping;
     raft_msec ping_received;
     /* The values of `match` and `next` at the start of this heartbeat interval. */
@@ -78,8 +79,8 @@ struct progress {
 
 void progress_init(struct progress *p, raft_index next);
 
-/* These three functions change the state.  Each forgets the appends in flight, and sets `next` back
- * to the entry after `match`. */
+/* These three functions switch the follower to another progress state.  Each forgets the appends in
+ * flight, and sets `next` back to the entry after `match`. */
 void progress_become_probe(struct progress *p);
 void progress_become_replicate(struct progress *p);
 void progress_become_snapshot(struct progress *p);
@@ -87,16 +88,17 @@ void progress_become_snapshot(struct progress *p);
 /* Records that an append which ends at index `last` was sent, and advances `next` past it. */
 void progress_sent(struct progress *p, raft_index last);
 
-/* Corrects progress_sent when only the entries up to `last` were really sent.  Sets `next` back, so
- * that the remaining entries are sent later. */
+/* Call after progress_sent if the append was cut short, and only the entries up to `last` were
+ * sent.  Moves `next` back, so that the remaining entries are sent later. */
 void progress_sent_partly(struct progress *p, raft_index last);
 
 /* Records that the member has acknowledged the log up to `match`.  Returns true if that raises
  * `p->match`. */
 bool progress_matched(struct progress *p, raft_index match);
 
-/* Call once per heartbeat interval.  Detects appends that have gone unanswered (`is_overdue`), and
- * allows one more retry. */
+/* Call once per heartbeat interval.  Sets `is_overdue` if appends have gone unanswered for the
+ * whole interval.  Also lets the leader repeat an unanswered message again, which it may do only
+ * once per interval. */
 void progress_on_heartbeat(struct progress *p);
 
 #endif

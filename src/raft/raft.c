@@ -27,9 +27,9 @@
 
 #include <string.h>
 
-/* In the worst case, one event sends appends and a heartbeat to every other server, and further
- * appends to the server that has just replied.  The last 2 messages are one reply (possibly to this
- * server itself) and one TimeoutNow. */
+/* In the worst case, one event sends APPENDS_PER_STEP appends and a heartbeat to every other
+ * server, and APPENDS_PER_STEP more appends to the server that has just replied.  The "+ 2" stands
+ * for one reply (possibly to this server itself) and one TimeoutNow. */
 _Static_assert((APPENDS_PER_STEP + 1) * (SLOTS_MAX - 1) + APPENDS_PER_STEP + 2 <= RAFT_OUTBOX_MAX,
                "the outbox holds a full step");
 
@@ -76,12 +76,14 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
         raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
     r->role = RAFT_FOLLOWER;
     members_init(r, boot);
-    /* Start the ping numbers at a random value other than 0, so that the echo of a ping from before
-     * the restart is not taken for the echo of a new one. */
+    /* A follower's heartbeat replies carry a ping number, which the leader echoes.  Start at a
+     * random number other than 0, so that the echo of a ping from before the restart is not
+     * mistaken for the echo of a new ping. */
     r->ping = (config->seed ^ (config->seed >> 31)) | 1;
     r->ping_sent = now;
-    /* Just before the restart, this server may have promised a leader not to vote for others.  That
-     * leader's lease relies on the promise, so assume the longest possible one (thesis 6.4.1). */
+    /* Just before the restart, this server may have promised a leader not to vote for others for
+     * some time.  That leader's lease relies on the promise.  So behave as if the longest possible
+     * promise had just been made (thesis 6.4.1). */
     raft_msec promised = config->election_min_ms;
     if (promised < boot->promised_ms)
         promised = boot->promised_ms;

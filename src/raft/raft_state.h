@@ -25,7 +25,8 @@ enum {
     /* One call of raft_step sends each follower at most this many new appends.  The follower's next
      * reply triggers more. */
     APPENDS_PER_STEP = 1,
-    /* The per-server arrays have room for all members, and for as many recently removed servers. */
+    /* The per-server arrays have room for RAFT_MEMBERS_MAX members, plus the same number of
+     * recently removed servers. */
     SLOTS_MAX = 2 * RAFT_MEMBERS_MAX,
     /* A removed server still receives the log for this many election timeouts, so that it learns of
      * its removal. */
@@ -35,14 +36,15 @@ enum {
 /* The leader's record of a server that was removed from the configuration, but still receives the
  * log. */
 struct departed {
-    /* The log index of the configuration that removed the server, or 0 if it was not removed. */
+    /* The log index of the configuration that removed the server.  0 means that this record is
+     * unused. */
     raft_index index;
     /* When the leader stops sending to the server.  It is 0 until the removal is committed. */
     raft_msec until;
 };
 
-/* A linearizable read that waits until a majority has answered the heartbeats with the number
- * `round`.  `round` and `index` are 0 until the leader has committed an entry of its own term. */
+/* A linearizable read that waits until a majority has answered heartbeat number `round`.  Both
+ * `round` and `index` are 0 until the leader has committed an entry of its own term. */
 struct pending_read {
     uint64_t tag;
     raft_index index;
@@ -79,15 +81,18 @@ struct raft {
     raft_id slot_id[SLOTS_MAX];
     struct departed departed[SLOTS_MAX];
 
-    /* The persistent state of the paper's Figure 2.  These fields change before the caller has
-     * written the change to disk, so messages that depend on them wait for that write. */
+    /* The persistent state from Figure 2 of the Raft paper.  These fields change in memory before
+     * the caller has written them to disk.  So a message that depends on a change is held back
+     * until the change is durable. */
     raft_term term;
     raft_id vote;
-    /* Holds only the term of each entry.  No entry has a term above `term`. */
+    /* The log as the Raft core sees it: only the term of each entry.  No entry has a term above
+     * `term`. */
     struct raft_terms log;
 
-    /* Until the time `term_limit_until`, a single peer can raise the term at most to `term_limit`.
-     * This protects against a faulty peer (follow_term in role.c). */
+    /* A faulty peer must not be able to raise the term without bound.  So until the time
+     * `term_limit_until`, no single peer can raise it above `term_limit` (follow_term in
+     * role.c). */
     raft_term term_limit;
     raft_msec term_limit_until;
     /* The last member that sent a term above `term_limit`, and the term that it sent.  Both are 0
@@ -123,31 +128,35 @@ struct raft {
      * leader's lease relies on that promise, so the time never moves back. */
     raft_msec promised_until;
 
-    /* A follower measures how stale its commit index is.  It puts the number `ping` into each
-     * heartbeat reply, until a heartbeat echoes that number (leader_lease.c). */
+    /* A sequence number with which a follower measures how stale its commit index is.  The follower
+     * puts the number into each heartbeat reply, until the leader echoes it in a heartbeat
+     * (leader_lease.c). */
     uint64_t ping;
     raft_msec ping_sent;
-    /* The index `fresh_commit` covers every entry that was committed before this time. */
+    /* Every entry that was committed before this time has an index of at most `fresh_commit`. */
     raft_msec fresh_as_of;
     raft_index fresh_commit;
 
-    /* `fewer_copies` is true while the leader commits entries with the help of a witness, a voter
-     * without a log.  `bypassed` is true if the witness stands in for this server, which may then
-     * lack committed entries. */
+    /* A witness is a voter without a log.  `fewer_copies` is true while the leader needs a
+     * witness's acknowledgements to commit entries.  `bypassed` is true if the witness acknowledges
+     * entries in place of this server, so this server may lack committed entries. */
     bool fewer_copies, bypassed;
 
     /* A witness stores no log.  In its place it keeps a mark: the highest index and term that a
      * leader has reported to it.  `saved_mark` is the last mark that was written to disk.  Neither
      * ever decreases. */
     struct raft_position mark, saved_mark;
-    raft_msec mark_due; /* A mark that only heartbeats have raised is not saved before this time. */
+    /* When a heartbeat raises `mark`, the witness waits until this time before it saves the new
+     * value. */
+    raft_msec mark_due;
 
     /* During an election, what each server has granted to this one, as bits of enum grant. */
     uint8_t granted[SLOTS_MAX];
     /* The id of each voter's data directory, from its vote.  The first leader of a new cluster
      * records these ids in the first configuration. */
     raft_incarnation granted_incarnation[SLOTS_MAX];
-    /* In a new cluster's first election, the voter that said it is a witness, or 0. */
+    /* In a new cluster's first election, the id of the voter that has identified itself as a
+     * witness, or 0. */
     raft_id granted_witness;
     /* The cluster version for the first configuration, if the current event makes this server the
      * first leader of a new cluster. */
@@ -161,8 +170,8 @@ struct raft {
     raft_msec quorum_since;
     /* The index of the last no-op or configuration entry that this leader has appended. */
     raft_index last_noop;
-    /* The leader's state for deciding whether commits need a witness, a voter that stores no log.
-     * check_need in witness.c explains the decision. */
+    /* The state with which the leader decides whether it needs a witness (a voter that stores no
+     * log) to commit entries.  check_need in witness.c explains the decision. */
     struct witness_use {
         /* True while the voters that store the log cannot commit entries in time by themselves. */
         bool is_needed;
@@ -175,22 +184,23 @@ struct raft {
         raft_index round_index, round_size;
         /* When the current round began, and when `stored` last rose. */
         raft_msec round_since, progress_at;
-        /* True if `stored` has never stood still for a whole timeout during this round. */
+        /* True if `stored` has risen at least once per timeout throughout the current catch-up
+         * round. */
         bool is_steady;
     } witness;
     raft_msec heartbeat_deadline;
     raft_id transfer_to; /* The target of the leadership transfer under way, or 0. */
     bool transfer_sent;
     raft_msec transfer_deadline;
-    /* True once this leader has sent TimeoutNow in this term.  The receiver can be elected at any
-     * moment, so the leader has no lease any more. */
+    /* True once this leader has sent TimeoutNow in this term.  The receiver can then be elected at
+     * any moment, so this leader may no longer rely on its leader lease for reads. */
     bool sent_timeout_now;
     /* The number of the newest round of heartbeats.  It keeps rising across terms, so an old reply
      * cannot confirm a new read. */
     uint64_t round;
     uint32_t reads_head, n_reads;
-    /* A ring buffer of the waiting reads, oldest first.  Their rounds never decrease, except that
-     * reads without a round yet (0) come last. */
+    /* A ring buffer of the reads that wait for a round of heartbeats, oldest first.  They are in
+     * ascending order of `round`, except that reads with no round assigned yet (0) come last. */
     struct pending_read reads[RAFT_READS_MAX];
 
     /* The update that raft_step is filling in.  It is NULL outside raft_step. */

@@ -9,8 +9,9 @@
 
 #include <holdfast/raft.h>
 
-/* Holds the terms of the entries base+1 .. last.  `runs` is a ring buffer of `n` runs, with the
- * oldest at `head`.  Each run has a higher first index and a higher term than the one before. */
+/* Holds the terms of the entries base+1 .. last.  A run is a sequence of entries with the same
+ * term.  `runs` is a ring buffer of `n` runs, with the oldest at `head`.  Each run has a higher
+ * first index and a higher term than the one before. */
 struct raft_terms {
     raft_index base;
     /* The term of the last compacted entry, `base`.  It is 0 if `base` is 0. */
@@ -20,9 +21,9 @@ struct raft_terms {
     struct raft_run runs[RAFT_RUNS_MAX];
 };
 
-/* Loads the `n` runs of equal terms that make up the log from base+1 to `last`.  Returns true if
- * there were more than RAFT_RUNS_MAX.  The oldest runs are then dropped, and `terms->base` is
- * higher than `base`. */
+/* Initialises `terms` for a log with the entries from base+1 to `last`.  `runs` describes that log
+ * as `n` runs of consecutive entries with the same term.  Returns true if `n` exceeds
+ * RAFT_RUNS_MAX.  The oldest runs are then dropped, so `terms->base` is higher than `base`. */
 bool terms_init(struct raft_terms *terms, raft_index base, raft_term base_term, raft_index last,
                 const struct raft_run *runs, uint32_t n);
 
@@ -31,8 +32,8 @@ bool terms_init(struct raft_terms *terms, raft_index base, raft_term base_term, 
 raft_term terms_at(const struct raft_terms *terms, raft_index index);
 raft_term terms_last(const struct raft_terms *terms);
 
-/* Appends `count` entries of `term`.  Returns true if the entries of the oldest term had to be
- * dropped to make room, which raises `base`. */
+/* Appends `count` entries of `term`.  If there is no room for another term, drops the entries of
+ * the oldest term, which raises `base`, and returns true. */
 bool terms_append(struct raft_terms *terms, raft_term term, uint64_t count);
 
 /* Drops the entries up to and including `index`, which becomes the new `base`.  Requires base <=

@@ -5,17 +5,18 @@
 
 #include <holdfast/raft.h>
 
-/* Adds a message to the update, and returns it so that the caller can fill in its body.  The
- * type, the sender, the receiver and the current term are set, and the rest is zero. */
+/* Adds an outgoing message to the update that raft_step will return.  The message's type, sender,
+ * receiver and current term are set, and the rest is zero.  Returns the message, so that the caller
+ * can fill in its body. */
 struct raft_msg *raft_message(struct raft *r, enum raft_msg_type type, raft_id to);
 
 /* Reports a decision to the trace callback, if there is one.  `what` is a value of enum
  * raft_trace, which says what `a` to `d` mean. */
 void raft_emit(struct raft *r, uint32_t what, uint64_t a, uint64_t b, uint64_t c, uint64_t d);
 
-/* Asks for the event's entries[skip .. skip+n) to be stored from log index `first` on, and
- * erases any existing entries from there.  Call at most once per event, and follow with
- * raft_log_append. */
+/* Asks the host, through the update, to store the event's entries[skip .. skip+n) in the log,
+ * starting at index `first`.  Any existing entries from `first` on are erased.  Call this at most
+ * once per event, and then call raft_log_append. */
 void raft_save_entries(struct raft *r, raft_index first, uint32_t skip, uint32_t n);
 
 /* Adds `count` entries of `term` to the core's in-memory view of the log. */

@@ -1,22 +1,23 @@
 /* read_index.c - linearizable reads without a log entry (ReadIndex, thesis 6.4).
  *
  * When a read arrives, the leader notes its commit index, and sends a round of heartbeats with a
- * new round number.  Once a majority has echoed that number or a higher one, this server was still
- * the leader after the read arrived.  So the noted index covers every write that had been committed
- * by then.
+ * new round number.  Once a majority has echoed that number or a higher one, the leader knows that
+ * it was still the leader after the read arrived.  So the noted index covers every write that had
+ * been committed by then.
  *
- * The majority is counted in the configuration that is in use when the replies arrive, even if the
- * read began under another one (known bug B34 in docs/internals/TESTING.md).  To see that this is
- * safe, call that configuration C.  Suppose that another leader L was elected in a later term
- * before the read arrived, under a configuration D.  Each case is impossible:
+ * The majority is counted in the configuration C that is in use when the replies arrive, even if
+ * the read began under another configuration (see B34 among the pitfalls in
+ * docs/internals/TESTING.md).  This is safe.  For a proof, suppose that another leader L was
+ * elected in a later term before the read arrived, under a configuration D.  Each case is
+ * impossible:
  *
- *   - C and D are equal, or one directly follows the other.  Then L's voters and the servers
- *     that echoed the round share a server, which would not have answered in the older term.
- *   - D is further ahead of C.  A configuration is appended only after the previous one is
- *     committed.  So a majority of C committed C's successor in a later term, before the read
- *     arrived.  That majority also shares a server with those that echoed the round.
- *   - C is further ahead of D.  Then D's successor was committed in this term or earlier, yet
- *     L lacks it.  That contradicts Leader Completeness. */
+ *   - C and D are equal, or one directly follows the other.  Then some server both voted for L
+ *     and echoed the round.  But after its vote, it would not have answered in the older term.
+ *   - D is two or more configurations after C.  A configuration is appended only after the
+ *     previous one is committed.  So a majority of C committed C's successor in a later term,
+ *     before the read arrived.  Again, some server of that majority also echoed the round.
+ *   - C is two or more configurations after D.  Then D's successor was committed in this term or
+ *     earlier, yet L lacks it.  That contradicts Leader Completeness. */
 #include "read_index.h"
 
 #include "heartbeat.h"
@@ -87,9 +88,8 @@ enum raft_status on_read(struct raft *r, uint64_t tag)
     return RAFT_OK;
 }
 
-/* Starts the reads that have waited for the leader's first commit.  Reads that arrived before the
- * first commit of this term have no index and no round number yet.  They all share one new round of
- * heartbeats. */
+/* Starts the reads that arrived before the leader's first commit in this term.  Those reads have no
+ * read index and no heartbeat round yet.  They all share one new round of heartbeats. */
 void read_on_commit(struct raft *r)
 {
     if (r->n_reads == 0 || read_at(r, r->n_reads - 1)->round != 0)

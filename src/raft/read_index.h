@@ -12,12 +12,13 @@ bool read_knows_commit(const struct raft *r);
  * leadership.  Returns RAFT_BUSY if RAFT_READS_MAX reads are waiting. */
 enum raft_status on_read(struct raft *r, uint64_t tag);
 
-/* Call when the leader's commit index has risen.  Sends the heartbeats for reads that were
- * waiting for the first commit of this term. */
+/* Call when the leader's commit index has risen.  Reads must wait until the leader has committed an
+ * entry of its own term.  This function then sends the heartbeats that confirm the leadership for
+ * those reads. */
 void read_on_commit(struct raft *r);
 
-/* Moves the reads whose heartbeats a majority has answered into the update, so that they can be
- * served. */
+/* Adds to the current raft_update each waiting read for which a majority has answered a heartbeat,
+ * and so confirmed the leadership.  The caller of raft_step may then serve those reads. */
 void read_release(struct raft *r);
 
 /* Reports all waiting reads as failed.  Call when this server loses its leadership. */

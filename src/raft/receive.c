@@ -19,8 +19,8 @@
 
 #include <holdfast/panic.h>
 
-/* Returns true if `index` and `term` can name a log entry of at most the term `highest`, or the
- * start of the log (both 0). */
+/* Returns true if `index` and `term` form a valid log position whose term is at most `highest`.
+ * The start of the log, where both are 0, is valid. */
 static bool is_position(raft_index index, raft_term term, raft_term highest)
 {
     return index <= RAFT_NUMBER_MAX && (index == 0) == (term == 0) && term <= highest;
@@ -62,8 +62,8 @@ static bool body_is_well_formed(const struct raft_msg *msg, const struct raft_en
         return msg->term > 0 && is_position(msg->vote.last, msg->vote.last_term, msg->term - 1) &&
                !(msg->vote.pre && msg->vote.transfer);
     case RAFT_VOTE_REPLY:
-        /* Term 0 is possible only when a brand-new server refuses a pre-vote, because a refusal
-         * carries the voter's own term. */
+        /* A reply may have term 0 only if it refuses a pre-vote.  A refusal carries the voter's own
+         * term, which is 0 on a brand-new server. */
         return msg->term > 0 || (msg->vote_reply.pre && !msg->vote_reply.granted);
     case RAFT_APPEND:
         return msg->term > 0 && append_is_well_formed(msg, entries);
@@ -101,9 +101,10 @@ static bool is_reply(const struct raft_msg *msg)
            msg->type == RAFT_HEARTBEAT_REPLY;
 }
 
-/* A server sends itself only its own vote and the acknowledgement of its own entries.  Any other
- * sender is valid, even an unknown one: "servers process incoming RPC requests without consulting
- * their current configurations" (thesis 4.1).  Otherwise a new server could not join. */
+/* A message from this server to itself is valid only if it is its own vote, or the acknowledgement
+ * of its own entries.  Any other sender is valid, even an unknown one, or else a new server could
+ * not join: "servers process incoming RPC requests without consulting their current configurations"
+ * (thesis 4.1). */
 static bool has_valid_sender(const struct raft *r, const struct raft_msg *msg)
 {
     if (msg->to != r->config.self || msg->from == 0)
@@ -114,12 +115,12 @@ static bool has_valid_sender(const struct raft *r, const struct raft_msg *msg)
     return true;
 }
 
-/* Returns true for a reply that must be ignored because it does not come from a member.  A member
- * that replies from another data directory than the recorded one has lost its disk, and counts as a
- * non-member.
+/* Returns true if `msg` is a reply from a non-member, which must be ignored.  A member counts as a
+ * non-member if it replies from a different data directory than the recorded one, because it has
+ * then lost its disk.
  *
  * There is one exception.  A leader still sends the log to recently removed servers, so it accepts
- * their replies, but only those of its own term. */
+ * their replies if they carry the leader's current term. */
 static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg)
 {
     if (!is_reply(msg))
@@ -141,7 +142,8 @@ static bool is_possible(const struct raft *r, const struct raft_msg *msg)
         return false;
     if (!r->config.witness && msg->type == RAFT_MARK)
         return false;
-    /* A term has at most one leader (Election Safety, Figure 3 of the paper). */
+    /* Reject a message from a second leader of this term.  A term has at most one leader (Election
+     * Safety, Figure 3 of the paper). */
     if (is_leader_message(msg) && this_term && r->leader != 0 && r->leader != msg->from)
         return false;
     if (msg->type == RAFT_APPEND_REPLY && this_term && r->role == RAFT_LEADER)

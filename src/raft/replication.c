@@ -25,8 +25,8 @@
 
 static void append_message(struct raft *r, uint32_t slot, raft_index prev, uint32_t n)
 {
-    /* The append needs the term of `prev`, and the terms before `log.base` are compacted away
-     * (known bug B21 in docs/internals/TESTING.md). */
+    /* The append needs the term of entry `prev`, but compaction has discarded the terms before
+     * `log.base` (pitfall B21 in docs/internals/TESTING.md). */
     ASSERT(prev >= r->log.base);
     struct raft_msg *msg = raft_message(r, RAFT_APPEND, r->slot_id[slot]);
     msg->append.prev = prev;
@@ -131,9 +131,10 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
 
 /* ---- Handling replies */
 
-/* Records that the sender of a reply is alive.  A learner whose data directory is not recorded in
- * the configuration can come back with an empty disk, and so with a new incarnation.  The entries
- * that it had acknowledged are then gone, so its progress starts over. */
+/* Records that the sender of a reply is alive, and returns its progress.  If the sender's
+ * incarnation (the id of its data directory) has changed, it has lost the entries that it
+ * acknowledged, so its progress starts over.  This can happen to a learner whose incarnation is not
+ * recorded in the configuration. */
 struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg)
 {
     uint32_t slot = raft_slot(r, msg->from);
@@ -183,35 +184,38 @@ static void become_probe(struct raft *r, uint32_t slot)
     raft_emit(r, RAFT_TRACE_PROBE, r->slot_id[slot], p->match, p->next, 0);
 }
 
-/* Handles a reply which says that a server's log is durable and matches up to `match`.
+/* Handles a reply that says a server's log is durable and matches the leader's up to `match`.
  *
- * The reply may be the leader's own, sent when its disk write finished.  Such a reply is valid
- * however late it arrives.  on_message has dropped replies from older terms, and within its term a
- * leader "never overwrites or deletes entries in its log" (Leader Append-Only, paper §5.3). */
+ * The leader also sends such a reply to itself when its own disk write finishes.  That reply is
+ * valid however late it arrives, because the entries cannot have changed.  on_message drops replies
+ * from older terms, and within its term a leader "never overwrites or deletes entries in its log"
+ * (Leader Append-Only, paper §5.3). */
 static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
 {
     struct progress *p = &r->progress[slot];
     bool answers_probe = p->state == PROGRESS_PROBE && match + 1 >= p->next;
     bool advanced = progress_matched(p, match);
-    /* Stop probing only if this reply answers the current probe.  If the probe had entries, its
-     * reply must raise `match`.  A reply that does not is a stale one, and acting on it would send
+    /* Stop probing only if this reply answers the current probe.  If the probe carried entries, the
+     * reply must also raise `p->match`.  Otherwise the reply is stale, and acting on it would send
      * all entries again. */
     if (answers_probe && (advanced || (p->probe_empty && match == p->match)))
         progress_become_replicate(p);
-    /* The follower has installed a snapshot, or had the entries all along.  The leader's log
-     * contains the next entry that it needs, so appends can resume. */
+    /* If the follower's log now reaches the leader's last compacted entry, the follower needs no
+     * snapshot, and appends can resume.  It has either installed a snapshot, or had the entries all
+     * along. */
     if (p->state == PROGRESS_SNAPSHOT && p->match >= r->log.base)
         progress_become_replicate(p);
     if (advanced)
         advance_commit(r);
 }
 
-/* Returns true if a follower's refusal shows that the two logs can match only within the leader's
- * compacted entries.  `agree` is the leader's estimate of the last matching index.
+/* Returns true if a follower's refusal of an append shows that the last matching entry of the two
+ * logs is one that the leader has compacted.  `agree` is the leader's estimate of that entry's
+ * index.
  *
- * terms_find stops at `log.base`, the last compacted entry, whether or not the logs match there.
- * They do not match there if the follower's hint `conflict` is before that entry, or has a lower
- * term. */
+ * `agree` alone cannot tell, because terms_find never goes below `log.base`, the last compacted
+ * entry.  The logs do not match at `log.base` if the follower's hint has a lower index (`conflict`)
+ * or a lower term (`conflict_term`) than that entry. */
 static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg, raft_index agree)
 {
     return agree < r->log.base || msg->append_reply.conflict < r->log.base ||
@@ -236,10 +240,13 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
-    /* Here the leader can "decrement nextIndex to bypass all of the conflicting entries in that
-     * term" (paper §5.3).  It skips its own entries whose term is above `conflict_term`, since the
-     * follower cannot have them.  If an append was merely lost, `agree` is the last entry that
-     * arrived.  That entry may not be durable yet, so `match` is not raised. */
+    /* Find `agree`, the last index at which the two logs may still match.  The leader skips its own
+     * entries with a term above `conflict_term`, because the follower cannot have them.  This is
+     * how it can "decrement nextIndex to bypass all of the conflicting entries in that term" (paper
+     * §5.3).
+     *
+     * If an append was merely lost, `agree` is the last entry that reached the follower.  That
+     * entry may not be on the follower's disk yet, so `match` is not raised to it. */
     raft_index agree =
         terms_find(&r->log, msg->append_reply.conflict, msg->append_reply.conflict_term);
     if (agree >= prev)
@@ -271,7 +278,8 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
         /* This reply committed the leader's own removal, and the leader has stepped down. */
         return;
     }
-    /* The sender's slot may be gone: it was a witness, and this reply led to its removal. */
+    /* If the sender is a witness, this reply may have led to its removal from the cluster.  Its
+     * slot then no longer exists. */
     if (slot < r->n_slots)
         replicate_to(r, slot);
     transfer_advance(r);
@@ -296,9 +304,9 @@ enum raft_status on_unreachable(struct raft *r, raft_id peer)
     return RAFT_OK;
 }
 
-/* Handles RAFT_SENT: the last append to `peer` was too large, and only its entries up to `last`
- * were sent.  The leader continues as if the last append had ended at `last`.  The peer's next
- * reply triggers an append with the remaining entries. */
+/* Handles the event RAFT_SENT: the latest append to `peer` was too large, so only the entries up to
+ * index `last` were sent.  The leader continues as if the append had ended there.  It sends the
+ * remaining entries when the peer next replies. */
 enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last)
 {
     uint32_t slot = raft_slot(r, peer);

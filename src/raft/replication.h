@@ -7,21 +7,22 @@
 
 struct progress;
 
-/* Sends a follower as many entries as its state and the limit on unacknowledged appends allow,
- * which is often none.  A follower that needs a snapshot gets an offer instead. */
+/* Sends a follower as many entries as its replication state and the limit on unacknowledged appends
+ * allow.  Often that is none.  If the follower needs a snapshot, it is offered one instead. */
 void replicate_to(struct raft *r, uint32_t slot);
 void replicate_to_all(struct raft *r);
 
-/* Repeats an unanswered append that was meant to find where the follower's log matches.  The
- * repetition omits the entries, which may be large. */
+/* Repeats an unanswered probe, which is an append that tests where the follower's log matches the
+ * leader's.  The repeated probe omits the entries, because they may be large. */
 void replicate_probe_again(struct raft *r, uint32_t slot);
 
-/* Sends an append without entries that follows all entries sent so far.  The follower accepts it
- * only if all of those have arrived. */
+/* Checks whether any append to the follower was lost, by sending an empty append that continues
+ * after the last entry sent.  The follower accepts it only if all earlier entries have arrived. */
 void replicate_check_for_loss(struct raft *r, uint32_t slot);
 
-/* Sends the leader an acknowledgement of its own entries.  That message is delivered once the
- * entries are on disk, so the leader counts towards a majority only from then on. */
+/* Makes the leader acknowledge its own entries, with a message to itself.  That message is
+ * delivered only once the entries are on the leader's disk, so the leader does not count towards a
+ * majority before then. */
 void replicate_to_self(struct raft *r);
 
 /* Records that the sender of the reply `msg` is alive, and returns the leader's record of that
@@ -41,8 +42,8 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
 /* Handles the event RAFT_UNREACHABLE, which says that messages to `peer` may have been lost. */
 enum raft_status on_unreachable(struct raft *r, raft_id peer);
 
-/* Handles the event RAFT_SENT, which says that the last append to `peer` was cut short after the
- * entry `last`. */
+/* Handles the event RAFT_SENT, which says that the last append to `peer` was too large, and that
+ * the caller sent its entries only up to the index `last`. */
 enum raft_status on_sent(struct raft *r, raft_id peer, raft_index last);
 
 /* Appends an empty entry of the current term, and starts replicating it. */

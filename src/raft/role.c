@@ -105,16 +105,16 @@ bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
     return is_allowed;
 }
 
-/* Begins the PreVote phase (thesis 9.6).  The server forgets its leader.  Otherwise, after the
- * leader has died, it would refuse to vote for other servers that have also timed out (issue etcd
- * #8334).  A candidate that falls back to this phase keeps the votes that it has collected, since
- * its term has not ended. */
+/* Begins the PreVote phase (thesis 9.6).  The server forgets its leader.  If it remembered a dead
+ * leader, it would refuse to vote for other servers that have also timed out (etcd issue #8334).  A
+ * candidate that falls back to this phase keeps the votes that it has collected, because its term
+ * has not ended. */
 void become_precandidate(struct raft *r)
 {
     for (uint32_t i = 0; i < r->n_slots; i++)
         r->granted[i] &= GRANT_VOTE;
-    /* Unlike a real vote, a pre-vote is not stored on disk, so the server can count its own at
-     * once. */
+    /* The server can count its own pre-vote immediately.  Unlike a real vote, a pre-vote need not
+     * be stored on disk first. */
     r->granted[r->self] |= GRANT_PRE_VOTE;
     set_role(r, RAFT_PRECANDIDATE, 0);
     election_timer_reset(r, WAIT_FOR_NETWORK);

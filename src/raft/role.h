@@ -25,8 +25,8 @@ void become_leader(struct raft *r);
  * Returns false if the term is implausibly far ahead.  The caller must then ignore the message. */
 bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader);
 
-/* Returns true if a majority of the voters has granted this server a vote, or a pre-vote, as
- * `grant` selects. */
+/* Returns true if a majority of the voters has voted for this server.  `grant` selects whether real
+ * votes or pre-votes are counted. */
 bool granted_by_majority(const struct raft *r, enum grant grant);
 
 #endif

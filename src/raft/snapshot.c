@@ -1,10 +1,10 @@
 /* snapshot.c - log compaction, and snapshots for followers that need compacted entries (paper §7,
  * thesis chapter 5).
  *
- * The core never sees a snapshot's data.  The leader only offers a snapshot.  On the follower, the
- * caller of raft_step fetches the snapshot, and reports RAFT_INSTALLED when it is complete.  So
- * lost, repeated or late chunks do not matter here.  Appends, votes and elections continue during
- * the download (known bug B57 in docs/internals/TESTING.md). */
+ * The Raft core never sees a snapshot's data, so lost, repeated or late chunks do not matter here.
+ * The leader only offers a snapshot.  On the follower, the caller of raft_step fetches the
+ * snapshot, and reports RAFT_INSTALLED when it is complete.  Appends, votes and elections continue
+ * during the download, which avoids the pitfall listed as B57 in docs/internals/TESTING.md. */
 #include "snapshot.h"
 
 #include "election.h"
@@ -24,7 +24,7 @@
 /* "Once a server completes writing a snapshot, it may delete all log entries up through the last
  * included index" (paper §7).  A snapshot includes only committed entries, so no others may be
  * deleted.  The index and term of the last deleted entry are kept, for the consistency check of the
- * next append and for elections (known bug B58 in docs/internals/TESTING.md). */
+ * next append and for elections (pitfall B58 in docs/internals/TESTING.md). */
 enum raft_status on_compacted(struct raft *r, raft_index last)
 {
     if (last > r->commit)
@@ -49,7 +49,7 @@ enum raft_status on_compacted(struct raft *r, raft_index last)
  * discarded the next log entry that it needs to send" (paper §7).
  *
  * An append needs the term of the entry before its first one.  The term of the last compacted
- * entry, `log.base`, is still known.  So an append can start at base + 1, but no earlier (known bug
+ * entry, `log.base`, is still known.  So an append can start at base + 1, but no earlier (pitfall
  * B52 in docs/internals/TESTING.md). */
 void snapshot_if_needed(struct raft *r, uint32_t slot)
 {
@@ -73,9 +73,10 @@ void snapshot_if_needed_all(struct raft *r)
 void snapshot_offer(struct raft *r, uint32_t slot)
 {
     r->progress[slot].probe_sent = true;
-    /* After thousands of terms without a commit, the core forgets the terms of uncommitted entries,
-     * and `log.base` passes the commit index.  No snapshot reaches that far until more is
-     * committed. */
+    /* `log.base` is normally at or below the commit index.  But after thousands of terms without a
+     * commit, the Raft core must forget the terms of some uncommitted entries, which moves
+     * `log.base` beyond the commit index.  No snapshot can include `log.base` then, so offer none
+     * until more entries are committed. */
     if (r->log.base > r->commit)
         return;
     struct raft_msg *msg = raft_message(r, RAFT_SNAPSHOT, r->slot_id[slot]);
@@ -86,12 +87,12 @@ void snapshot_offer(struct raft *r, uint32_t slot)
 /* ---- Receiving an offer, on a follower */
 
 /* Handles the leader's offer of a snapshot, which replaces the log up to `base`.  The offer may be
- * outdated, because the missing entries may have arrived since.  The follower then acknowledges
- * what it has instead of fetching a snapshot.
+ * outdated, because the missing entries may have arrived since.  The follower then acknowledges the
+ * entries that it has, instead of fetching a snapshot.
  *
- * Its committed entries are in every leader's log (paper §5.4.3).  And if its entry at `base` has
- * the leader's term, the logs match up to there (Log Matching, §5.3).  Later entries may differ, so
- * they are not acknowledged. */
+ * The follower acknowledges only entries that are sure to match the leader's.  Its committed
+ * entries match, because they are in every leader's log (paper §5.4.3).  If its entry at `base` has
+ * the same term as the leader's, the logs also match up to `base` (Log Matching, §5.3). */
 void on_snapshot(struct raft *r, const struct raft_msg *msg)
 {
     raft_index base = msg->snapshot.base;
@@ -108,19 +109,20 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
 
 /* ---- Installing a snapshot */
 
-/* Returns true if a snapshot that ends at `last` may replace this server's state.  These snapshots
- * are refused:
+/* Returns true if a snapshot that ends at `last` may replace this server's state.  A snapshot is
+ * refused in these cases:
  *
- *   - Any snapshot on a leader, which already has every committed entry.
- *   - One that ends at or before the commit index.  Installing it would undo committed entries
- *     (known bug B51 in docs/internals/TESTING.md).
- *   - One from a term above this server's, which no leader known here can have offered.
- *   - One that ends before `log.base`.  The log's term at `last` is forgotten, so the server
- *     cannot tell whether it must keep later entries that it has acknowledged. */
+ *   - This server is the leader, and so already has every committed entry.
+ *   - The snapshot ends at or before the commit index.  Installing it would undo committed
+ *     entries (pitfall B51 in docs/internals/TESTING.md).
+ *   - The snapshot's term is above this server's, so no known leader can have offered it.
+ *   - The snapshot ends before `log.base`.  The server no longer knows its log's term at `last`,
+ *     so it cannot tell whether it must keep later entries that it has acknowledged. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
-    /* A server that has lost its state takes any snapshot that leaves no gap before its log.  It
-     * has been ignoring all messages, so its own term may be behind the snapshot's. */
+    /* A server that has lost its state accepts any snapshot that reaches at least the start of its
+     * log.  The snapshot's term may be above the server's own, because the server has been ignoring
+     * all messages. */
     if (r->stateless)
         return last <= RAFT_NUMBER_MAX && last_term > 0 && last_term <= RAFT_NUMBER_MAX &&
                (last > r->log.base || (last == r->log.base && last_term == r->log.base_term));
@@ -133,11 +135,13 @@ static bool is_installable(const struct raft *r, raft_index last, raft_term last
  * otherwise "Discard the entire log".  The discarded entries after `last` cannot be committed,
  * because they follow an entry that conflicts with a committed one.
  *
- * The term never decreases, and the vote is kept (known bugs B3 and B4 in
- * docs/internals/TESTING.md).  A candidate may stay a candidate, although its vote requests named
- * the old log.  It can win only if that log had every entry committed in earlier terms.  So if it
- * wins, the snapshot's new entries come from a later leader, and the candidate cannot commit
- * anything. */
+ * Installing a snapshot never lowers the term, and never clears the vote within a term (pitfalls B3
+ * and B4 in docs/internals/TESTING.md).
+ *
+ * It is safe for a candidate to remain a candidate, although its vote requests described its old
+ * log.  It can win only if that old log had every entry committed in earlier terms.  In that case,
+ * the snapshot's additional entries must come from the leader of a later term, so the winner is
+ * already outdated and cannot commit anything. */
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
                               const struct raft_members *members)
 {
@@ -160,7 +164,7 @@ enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_te
     r->update->save.base_term = last_term;
     r->update->save.keep = keep;
     members_install(r, last, members, keep);
-    /* Give up an election if the snapshot's configuration has taken away this server's vote. */
+    /* Stop campaigning if this server is no longer a voter in the snapshot's configuration. */
     if (r->role != RAFT_FOLLOWER && !may_campaign(r))
         become_follower(r, r->term, 0);
     if (r->leader != 0) {

@@ -1,12 +1,14 @@
 /* timers.c - computes the timeouts from the configured values and the measured latencies.
  *
  * Raft needs "broadcastTime << electionTimeout" (paper §5.6), and a broadcast includes a write to
- * disk.  So a timeout is a multiple of the time that the awaited message needs, or the configured
- * timeout if that is longer.  Wrong measurements can only delay an election, because leases use the
- * configured timeout alone (docs/internals/RAFT.md, "Timeouts"). */
+ * disk.  So each timeout is a multiple of the measured latency of the message that it waits for,
+ * but never less than the configured timeout.  A wrong measurement cannot harm safety, because the
+ * leader's lease uses only the configured timeout.  At worst it delays an election
+ * (docs/internals/RAFT.md, "Timeouts"). */
 #include "timers.h"
 
-/* On a slow network or disk, a timeout lasts between these multiples of the measured latency. */
+/* On a slow network or disk, a timeout lasts from LATENCIES_MIN to LATENCIES_MAX times the measured
+ * latency. */
 enum { LATENCIES_MIN = 2, LATENCIES_MAX = 4 };
 
 static raft_msec at_least(raft_msec floor_ms, raft_msec ms)
@@ -49,10 +51,10 @@ void election_timer_reset(struct raft *r, enum election_wait wait)
     r->timer.random = random_next(r);
 }
 
-/* Returns when the election timer expires.  The deadline is computed from the latest latencies on
- * each call, so it moves back while a slow disk is still writing a vote.  The random part grows
- * with the latency too.  Otherwise distant candidates would time out almost together, and keep
- * splitting the votes. */
+/* Returns when the election timer expires.  Each call recomputes the deadline from the latest
+ * latencies, so the deadline is postponed while a slow disk is still writing a vote.  The random
+ * part of the timeout also grows with the latency.  Otherwise distant candidates would time out
+ * almost together, and keep splitting the votes. */
 raft_msec election_deadline(const struct raft *r)
 {
     enum { FRACTION_BITS = 16 };
@@ -70,8 +72,8 @@ raft_msec election_deadline(const struct raft *r)
     raft_msec latency_spread = (LATENCIES_MAX - LATENCIES_MIN) * latency;
     raft_msec extra_spread = at_least(spread, latency_spread) - spread;
     raft_msec random_ms = r->timer.random % spread;
-    /* The top 16 random bits, read as a fraction between 0 and 1, select a part of the extra range.
-     */
+    /* Pick a random delay within `extra_spread`, using the top 16 random bits as a fraction between
+     * 0 and 1. */
     uint64_t fraction = r->timer.random >> (64 - FRACTION_BITS);
     raft_msec random_extra_ms = (extra_spread * fraction) >> FRACTION_BITS;
     return earliest + random_ms + random_extra_ms;

@@ -1,17 +1,18 @@
-/* witness.c - both sides of the protocol for a witness, which is a voter that stores no log.
+/* witness.c - implements the leader's and the witness's side of the protocol for a witness, which
+ * is a voter that stores no log.
  *
- * In place of a log, a witness keeps a mark: the index and term of the last entry that it vouches
- * for.  It votes only for candidates whose log reaches the mark, and never campaigns.  To Raft it
- * is a follower that receives a whole prefix of the leader's log at once, so quorums and the safety
- * proof (paper §5.4.3) stay as they are.  For example:
+ * In place of a log, a witness keeps a *mark*: the index and term of the last entry that it has
+ * acknowledged.  It votes only for candidates whose log reaches the mark, and never campaigns.  To
+ * Raft, it looks like a follower that receives a whole prefix of the leader's log at once.  So
+ * quorums and the safety proof (paper §5.4.3) are unchanged.  For example:
  *
- *     A (leader)    1 2 3 4 5 6     entries 5 and 6 are committed by A and W
- *     B (down)      1 2 3 4         W refuses to vote for B until B has entry 6
- *     W (witness)             6
+ *   A (leader)    1 2 3 4 5 6     entries 5 and 6 are committed by A and W
+ *   B (down)      1 2 3 4         W refuses to vote for B until B has entry 6
+ *   W (witness)             6
  *
- * A mark ahead of B prevents a failover to B.  So the leader sends marks for uncommitted entries
- * only while it cannot commit without them.  docs/internals/WITNESS.md has the numbered rules.
- * Rule 1, on voting, is implemented in election.c. */
+ * While the mark is ahead of B's log, B cannot take over from A.  So the leader sends marks for
+ * uncommitted entries only while it cannot commit without the witness.  docs/internals/WITNESS.md
+ * has the numbered rules.  Rule 1, on voting, is implemented in election.c. */
 #include "witness.h"
 
 #include "follower.h"
@@ -38,9 +39,9 @@ static void save_mark(struct raft *r)
     r->mark_due = r->now + RAFT_MARK_SAVE_MS;
 }
 
-/* Handles the leader's request that this witness, a voter without a log, acknowledge the log up to
- * an index.  The witness stores the position (its mark) before it acknowledges it, as a follower
- * would store entries.  raft_step holds the reply back until that write is durable (rule 2 in
+/* Handles the leader's request that this witness (a voter without a log) acknowledge the log up to
+ * an index.  Where a follower would store the entries, the witness stores only their last index and
+ * term, called its mark.  raft_step holds the reply back until the mark is durable (rule 2 in
  * docs/internals/WITNESS.md). */
 void on_mark(struct raft *r, const struct raft_msg *msg)
 {
@@ -54,10 +55,11 @@ void on_mark(struct raft *r, const struct raft_msg *msg)
     reply->append_reply.match = position.index;
 }
 
-/* Raises the mark, the position that a candidate's log must reach to get this witness's vote, to
- * the leader's commit index.  Every electable server has the committed entries, so this only shuts
- * out a server that has lost data.  The witness acknowledges nothing here, so the disk write can
- * wait (rule 5 in docs/internals/WITNESS.md). */
+/* On each heartbeat, raises this witness's mark to the leader's commit index.  The mark is the
+ * position that a candidate's log must reach to get the witness's vote.  Every electable server has
+ * the committed entries, so the higher mark only excludes a server that has lost data.  The witness
+ * acknowledges no entries here, so the mark can be saved later (rule 5 in
+ * docs/internals/WITNESS.md). */
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     raise_mark(r, (struct raft_position){ msg->heartbeat.commit, msg->heartbeat.commit_term });
@@ -71,9 +73,10 @@ void witness_save_if_due(struct raft *r)
 }
 
 /* Runs before a witness answers a vote request.  The witness refuses a candidate whose log ends
- * before `mark`, the highest position that a leader has reported.  If the mark on disk is too old
- * to justify that refusal, save the current one.  Otherwise the witness could grant the same vote
- * after a restart (rule 5 in docs/internals/WITNESS.md). */
+ * before `mark`, the highest log position that a leader has reported.  If the mark on disk
+ * (`saved_mark`) would not cause that refusal, this function saves the current mark.  Otherwise the
+ * witness could vote for the same candidate after a restart (rule 5 in
+ * docs/internals/WITNESS.md). */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
@@ -92,8 +95,8 @@ static bool is_present(const struct raft *r, uint32_t slot)
                                r->now < contact_deadline(r, p->contact));
 }
 
-/* Returns the highest index that a majority would have acknowledged, if every witness had
- * acknowledged the index `witnessed`. */
+/* Returns the highest index that a majority has acknowledged, assuming that every witness (a voter
+ * without a log) has acknowledged the index `witnessed`. */
 static raft_index stored_with(const struct raft *r, raft_index witnessed)
 {
     uint64_t match[RAFT_MEMBERS_MAX];
@@ -102,20 +105,21 @@ static raft_index stored_with(const struct raft *r, raft_index witnessed)
     return members_reached(r, match);
 }
 
-/* Decides whether commits need the witness (rule 4 in docs/internals/WITNESS.md).  `stored` is the
- * highest index that a majority has without the witness.  `markable` is the highest index that a
- * majority would have with it.
+/* Decides whether commits need the witness, the voter without a log (rule 4 in
+ * docs/internals/WITNESS.md).  `stored` is the highest index that a majority has without the
+ * witness.  `markable` is the highest index that a majority would have if the witness were counted.
  *
- * The witness is needed at once if too few of the voters that store the log are reachable.  Their
- * speed is judged in rounds, as for a new server in thesis 4.2.1.  A round ends when `stored`
- * reaches the value that `markable` had at the round's start.
+ * The witness is needed at once if too few of the other voters are reachable.  Otherwise the
+ * decision depends on how fast those voters are.  Their speed is measured in rounds, as for a new
+ * server in thesis 4.2.1.  A round ends when `stored` reaches the value that `markable` had at the
+ * round's start.
  *
- *   - While the witness is not needed, any progress ends the round too.  A round that lasts
- *     longer than the timeout makes the witness needed.
- *   - While it is needed, a round that ends within the timeout shows that the voters have
- *     caught up, and ends the need.
- *   - The need also ends if the voters progress steadily but their backlog does not shrink.
- *     They can catch up only if new writes wait for them. */
+ *   - While the witness is not needed, any increase of `stored` also ends the round.  If a round
+ *     lasts longer than the timeout, the witness becomes needed.
+ *   - If a round ends within the timeout, the voters have caught up, and the witness is no longer
+ *     needed.
+ *   - The witness is also dropped if the voters progress steadily but their backlog does not
+ *     shrink.  They can then catch up only if new writes have to wait for them. */
 static void check_need(struct raft *r, raft_index stored, raft_index markable)
 {
     struct witness_use *use = &r->witness;
@@ -149,14 +153,15 @@ void witness_send_mark(struct raft *r, uint32_t slot)
     msg->mark.index = r->progress[slot].marked;
 }
 
-/* Sends each witness a mark, which is the index up to which it should acknowledge the log.  The
- * leader marks only entries that the witness's acknowledgement would commit, because they are
- * already durable on enough other voters.  With a mark ahead of all logs, the witness would refuse
- * every candidate (rule 3 in docs/internals/WITNESS.md).
+/* Sends each witness a "mark": the log index up to which the witness should acknowledge entries.  A
+ * witness refuses to vote for a candidate whose log ends before its mark, so a mark ahead of all
+ * logs would block every election (rule 3 in docs/internals/WITNESS.md).  The leader therefore
+ * marks only entries that are already durable on so many other voters that the witness's
+ * acknowledgement commits them.
  *
- * While the witness is not needed, the leader marks only its last no-op or configuration entry,
- * once that is committed.  Such a mark cannot prevent a failover, and the reply proves that the
- * witness's disk works. */
+ * While commits do not need the witness, the leader marks only its last no-op or configuration
+ * entry, once that entry is committed.  This mark cannot prevent a failover, and the reply proves
+ * that the witness's disk works. */
 void witness_advance(struct raft *r)
 {
     struct witness_use *use = &r->witness;
@@ -173,7 +178,8 @@ void witness_advance(struct raft *r)
         mark = markable;
     else if (r->last_noop <= r->commit)
         mark = r->last_noop;
-    /* The witness pairs the index with the message's term, so the entry must be from this term. */
+    /* The witness stores the index `mark` together with the message's term.  So send `mark` only if
+     * that entry is from the current term. */
     bool is_own_term = terms_at(&r->log, mark) == r->term;
     for (uint32_t i = 0; is_own_term && i < r->members.n; i++) {
         if (!slot_is_witness(r, i) || mark <= r->progress[i].marked)

@@ -45,10 +45,10 @@ struct cluster_log {
     /* The node's own callbacks for the transport, to which this file forwards each event. */
     struct network_events node_events;
     struct event *timer;
-    /* The leader that was last logged, or 0 if the node has had no leader since. */
+    /* The leader that was last logged.  It is reset to 0 while this node has no leader. */
     raft_id logged_leader;
 
-    /* True if this node's progress as a learner has been logged, and it is not a voter yet. */
+    /* True while this node is a learner and has already logged its progress in catching up. */
     bool learner_is_logged;
     unsigned logged_percent;
     /* The learner's progress is not logged again before this time. */
@@ -64,13 +64,14 @@ struct cluster_log {
     uint64_t witness_logged_ms;
     /* When we last logged that other nodes have formed the cluster without this node, or 0. */
     uint64_t late_logged_ms;
-    /* The address of the node that we last advised to start a cluster alone because initial
-     * members are missing, or "" if we have given no such advice. */
+    /* If initial members are missing, we log advice to start the cluster from a single node.  This
+     * is the address of the node named in the last such advice, or "" if there was none. */
     char advised_first[ADDRESS_MAX + 1];
 };
 
-/* Returns false once loop_stop has been called.  During a shutdown the node is freed before the
- * transport, which may still deliver events, so each callback checks this first. */
+/* Returns false once loop_stop has been called.  During a shutdown, the node is freed while the
+ * transport can still deliver events.  So each of the transport's callbacks calls this function
+ * first. */
 static bool node_exists(const struct cluster_log *log)
 {
     return log->process->loop.node != NULL;
@@ -99,9 +100,9 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
         log->node_events.on_unsent(log->node_events.arg, peer, frame);
 }
 
-/* Handles the refusal `why` from `peer`, if this node still waits for the initial members of a new
- * cluster.  If the refusal shows that the peer already runs a cluster without this node, logs the
- * command to join that cluster. */
+/* Call when `peer` has refused this node with the message `why`.  This node may still be waiting
+ * for the initial members of a new cluster, while the message shows that the peer already runs a
+ * cluster without this node.  In that case, logs the command to join the peer's cluster. */
 static void log_late_start(struct cluster_log *log, raft_id peer, const char *why)
 {
     struct node_status status;
@@ -174,9 +175,9 @@ static bool log_leader(const struct cluster_log *log, const struct node_status *
     return false;
 }
 
-/* Returns how long a voter may be silent, or the node without a leader, before we report it.
- * Without a leader, a live voter sends a message in every election, so three election timeouts are
- * enough to hear from it. */
+/* Returns how long to wait before logging that a voter is silent, or that this node has no leader.
+ * While there is no leader, a live voter sends a message in every election, so three election
+ * timeouts are enough to hear from that voter. */
 static uint64_t silence_limit_ms(const struct cluster_log *log)
 {
     uint64_t elections_ms = 3 * log->process->options.election.max_ms;
@@ -185,10 +186,11 @@ static uint64_t silence_limit_ms(const struct cluster_log *log)
 
 struct voter_count {
     uint32_t voters, seen, needed, witnesses;
-    /* The lowest raft address among the voters that were heard recently and store data (are no
-     * witness), or "" if there is none. */
+    /* The lowest raft address among the voters that we have heard from recently, not counting
+     * witnesses.  It is "" if there is no such voter. */
     char first[ADDRESS_MAX + 1];
-    /* The raft addresses of the voters that were not heard recently, separated by commas. */
+    /* The raft addresses of the voters that this node has not heard from recently, separated by
+     * commas. */
     char silent[600];
 };
 
@@ -235,8 +237,9 @@ static const char *waiting_sentence(const struct voter_count *count, bool bootst
     return "waiting for a majority";
 }
 
-/* Logs why the node has no leader.  Before the first leader, waiting is part of a normal start, and
- * is logged as info every ten seconds.  The loss of a leader is logged once, as a warning. */
+/* Logs why the node has no leader.  If the node has not had a leader yet, waiting is part of a
+ * normal start, and is logged at level info every ten seconds.  If the node has lost its leader, a
+ * single warning is logged. */
 static void log_waiting(struct cluster_log *log, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
@@ -265,12 +268,12 @@ static void log_waiting(struct cluster_log *log, const struct node_status *statu
     log->waiting_logged_ms = now;
 }
 
-/* If a new cluster cannot start because some initial members are missing, logs how to start it
- * without them.  The running node with the lowest address is to start alone, and the others are to
- * join it.  The advice is logged again if a node with a lower address appears.
+/* If a new cluster cannot start because some initial members are missing, logs advice on how to
+ * start it without them: the running node with the lowest address should start alone, and the
+ * others should join it.  The advice is logged again if a node with a lower address appears.
  *
- * There is no advice once a peer has refused this node.  That peer belongs to another cluster, and
- * its refusal says what to do. */
+ * No advice is logged once a peer has refused this node.  That peer belongs to another cluster, and
+ * its refusal already says what to do. */
 static void log_first_start(struct cluster_log *log, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
@@ -278,8 +281,9 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
         log->process->options.storage != STORAGE_LMDB)
         return;
     count_voters(log, status, &count);
-    /* Never switch the advice to a higher address.  The node with the lower address may be silent
-     * only because the operator has stopped it to follow the advice. */
+    /* Once the advice has named a node to start alone, never name a node with a higher address
+     * instead.  The first node may be silent only because the operator has stopped it in order to
+     * follow the advice. */
     if (count.seen == count.needed || count.first[0] == '\0' ||
         (log->advised_first[0] != '\0' && strcmp(count.first, log->advised_first) >= 0))
         return;
@@ -287,8 +291,9 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
     server_advise_on_first_start(log->process, count.first, status->applied > 0);
 }
 
-/* Logs the two cases in which a witness (a voter without data) prevents the election of a leader,
- * although enough voters are running. */
+/* Logs an error if a witness (a voter without data) prevents an election although enough voters are
+ * running.  Either the witness refuses this node for lacking writes, or a new cluster has more than
+ * one witness. */
 static void log_witness(struct cluster_log *log, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
@@ -343,9 +348,9 @@ static void log_learner(struct cluster_log *log, const struct node_status *statu
              status->applied, status->leader_commit);
 }
 
-/* Returns true if this node belongs to a new cluster, and only waits for other initial members to
- * start.  That is not the case once a peer has refused the node: then its flags are wrong, or the
- * cluster has already formed without it. */
+/* Returns true if this node belongs to a new cluster, and is merely waiting for the other initial
+ * members to start.  Returns false if a peer has refused this node, because then the node's flags
+ * are wrong, or the cluster has already formed without it. */
 static bool awaits_first_members(const struct cluster_log *log, const struct node_status *status,
                                  uint64_t now)
 {
@@ -357,12 +362,12 @@ static bool awaits_first_members(const struct cluster_log *log, const struct nod
     return count.seen < count.needed;
 }
 
-/* Tells systemd what the node is doing, and whether it is ready.  A rolling restart goes on to the
- * next member at READY=1, so we send that only when this node can serve clients, or as a witness
- * can vote.
+/* Tells systemd what the node is doing, and whether it is ready.  A rolling restart moves on to the
+ * next member as soon as we send READY=1.  So we send it only when this node can serve clients or,
+ * if it is a witness, can vote.
  *
- * A node that waits for the other initial members of a new cluster also counts as ready.  A script
- * may start those members one after the other, and would otherwise wait forever for the first. */
+ * A node that waits for the other initial members of a new cluster also counts as ready.  Otherwise
+ * a script that starts the members one after the other would wait forever for the first one. */
 static void report_to_systemd(const struct cluster_log *log, const struct node_status *status,
                               uint64_t now)
 {

@@ -1,12 +1,12 @@
-/* damage.c - restarts the process with a full check of its files when it finds them damaged.
+/* damage.c - when the process finds its files damaged, restarts it with a full check of the files.
  *
- * Any thread may find damage, in the middle of any work, and then nothing that was read from the
- * file can be trusted.  So the process does not try to unwind.  It leaves a marker in the data
- * directory that requests a check, and re-executes itself.  To peers and clients that looks like a
- * crash and a restart.  The check at the new start decides what follows: a repair from another
- * member (src/node/health/repair.c), an exit, or a normal start.
+ * Any thread may find damage, in the middle of any work.  Nothing that was read from the damaged
+ * file can be trusted then, so the process does not try to unwind.  It creates a marker file in the
+ * data directory to request a check, and re-executes itself.  To peers and clients, that looks like
+ * a crash and a restart.  The check at startup then leads to a repair from another member
+ * (src/node/health/repair.c), to an exit, or to a normal start.
  *
- * A damaged page can also make LMDB crash.  After a crash signal we only leave the marker, and let
+ * A damaged page can also make LMDB crash.  After a crash signal we only create the marker, and let
  * the process die as usual.  The cause may be a bug, and then the core dump matters. */
 #include "damage.h"
 
@@ -26,8 +26,9 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-/* If damage is reported this soon after a restart whose check found nothing, the process exits
- * instead of restarting again.  That prevents an endless loop of restarts. */
+/* The process restarts to check its files when damage is reported.  If that check finds nothing,
+ * and damage is reported again within this time, the process exits instead of restarting in an
+ * endless loop. */
 enum { FALSE_ALARM_MS = 10 * 1000 };
 
 static const char OWN_PROGRAM[] = "/proc/self/exe";
@@ -38,8 +39,8 @@ static struct {
     char path[DATA_PATH_MAX];
     char **argv;
     char *doctor_command;
-    /* From this time on, damage restarts the process.  Before it, damage ends the process.
-     * UINT64_MAX forbids restarts. */
+    /* If damaged data is found at or after this time, the process restarts itself.  If it is found
+     * earlier, the process exits.  UINT64_MAX forbids restarts. */
     _Atomic uint64_t restart_from_ms;
     struct sigaction before[NSIG];
 } watch;
@@ -96,14 +97,14 @@ enum startup_check server_watch_damage(const struct process *process)
     memcpy(watch.argv + 1, process->argv, (size_t)process->argc * sizeof *watch.argv);
     watch.argv[0] = program_invocation_name;
     watch.argv[1] = server;
-    /* If this start checks the files anyway, a restart for a check would only repeat the failure.
-     */
+    /* On finding damage, the process normally restarts in order to check its files.  Forbid that if
+     * this start already checks them, because the restart would only repeat the failure. */
     watch.restart_from_ms = check == CHECK_NONE ? 0 : UINT64_MAX;
     panic_set_hook(on_panic);
     for (size_t i = 0; i < sizeof crash_signals / sizeof crash_signals[0]; i++)
         sigaction(crash_signals[i], &action, &watch.before[crash_signals[i]]);
-    /* A process that was executed through /proc/self/exe, as after a restart, would appear as "exe"
-     * in ps. */
+    /* Set the name that ps shows.  A restart executes /proc/self/exe, so the name would otherwise
+     * be "exe". */
     prctl(PR_SET_NAME, program_invocation_short_name);
     if (check == CHECK_REQUESTED)
         log_warn("checking the data directory, because this node has met damage or crashed",

@@ -9,22 +9,23 @@
 
 struct process;
 
-/* Installs a panic hook and handlers for crash signals, so that damage or a crash makes the next
- * start check the whole data directory.  Call this before opening the directory.  Returns the
- * check that this start has to make. */
+/* Installs a panic hook and handlers for crash signals.  After detected damage or a crash, they
+ * make the next startup check the whole data directory.  Call this before opening the directory.
+ * Returns the check that the current startup has to make. */
 enum startup_check server_watch_damage(const struct process *process);
 
-/* Call this if the start has failed with EXIT_STATUS_CORRUPT.  If this start has not checked the
- * files, re-executes the process with a full check.  Otherwise returns. */
+/* Call this if start-up has failed with EXIT_STATUS_CORRUPT.  If the data files were not checked
+ * during this start-up, the function re-executes the process so that it checks them in full.
+ * Otherwise it returns. */
 void server_damage_at_start(void);
 
-/* Call this when the node begins to run.  From then on, damage restarts the process instead of
- * ending it.  If the process has just restarted for a check that found nothing, that applies
- * only after ten seconds. */
+/* Call this when the node begins to run.  From then on, if damaged data is found, the process
+ * restarts to check its files instead of exiting.  If the process has just restarted for a check
+ * that found no damage, the next restart is allowed only after ten seconds. */
 void server_allow_restart(const struct process *process);
 
-/* Call this when a shutdown begins.  From then on, damage ends the process instead of restarting
- * it. */
+/* Call this when a shutdown begins.  From then on, the process exits instead of restarting if it
+ * finds damaged data. */
 void server_forbid_restart(void);
 
 /* Replaces the process by a new run of the same program with the same arguments.  Returns only

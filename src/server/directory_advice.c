@@ -1,9 +1,9 @@
 /* directory_advice.c - builds the shell commands that the server, `holdfast doctor` and `holdfast
  * recover` suggest when a node cannot use its data directory.
  *
- * The directory may hold the last copy of the data, and only the operator knows whether it does.
- * So no command deletes anything.  A command that moves data fails if it is pasted twice, because
- * its target then exists. */
+ * The directory may hold the last copy of the data, and only the operator can know that.  So none
+ * of the commands deletes anything.  If the operator runs a command that moves data a second time,
+ * the command fails, because its target already exists. */
 #include <holdfast/directory_advice.h>
 
 #include "mount_check.h"
@@ -104,8 +104,9 @@ char *server_retire_command(const char *path)
     return move_command(path, retired_path);
 }
 
-/* We cannot look for an unused name on another machine.  So the target's name includes the current
- * time, which makes a clash with an earlier move unlikely. */
+/* The returned command renames a data directory on another machine, where we cannot check which
+ * names are unused.  So the new name includes the current time, which makes a clash with an earlier
+ * rename unlikely. */
 char *server_remote_aside_command(const char *path)
 {
     char aside[ASIDE_PATH_MAX], *text;
@@ -140,8 +141,8 @@ char *server_tool_command(const char *tool, const char *path)
 
 struct stored_members {
     struct address_list list;
-    /* True if the files were readable far enough that an empty `list` really means no other
-     * members. */
+    /* True if enough of the files could be read to trust `list`.  An empty list then really means
+     * that there are no other members. */
     bool is_known;
     char own[ADDRESS_MAX + 1]; /* This node's own raft address, or "" if the log is unreadable. */
     /* True once an empty "peer.N" row has been read.  That row ends the log's list of peers. */
@@ -201,10 +202,12 @@ static bool on_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-/* Writes the other members' addresses to `out`.  Reads the log's list, and also the state's list if
- * the log's is empty or `from_both` is set.  Only the log says which address is this node's own.
- * If the log is unreadable, that address stays in the result, which is harmless because --join
- * skips it. */
+/* Writes the other members' addresses to `out`.  They come from the member list in the log's
+ * database.  If that list is empty, or `from_both` is set, the list in the state database is read
+ * as well.
+ *
+ * Only the log records this node's own address.  If the log is unreadable, the own address stays in
+ * the result.  That is harmless, because --join skips it. */
 static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX])
 {
     struct stored_members members = { 0 };
@@ -213,7 +216,8 @@ static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX
     if (includes_own)
         directory_scan_rows(path, READONLY_STATE, on_row, &members);
     strcpy(out, members.is_known || members.list.n > 0 ? "" : "ADDRESS");
-    /* The state's list includes this node.  So a single address there must be this node's own. */
+    /* The member list in the state includes this node.  So if the list has only one address, that
+     * address is this node's own, and there are no other members to report. */
     if (includes_own && members.own[0] == '\0' && members.list.n == 1)
         return;
     for (uint32_t i = 0; i < members.list.n; i++)

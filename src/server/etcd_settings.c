@@ -15,8 +15,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* `names` lists the etcd flags that share this advice, separated by spaces.  Keep this table in
- * step with its copy in docs/ETCD.md. */
+/* What to tell a user who passes one of etcd's flags.  `names` lists the flags that share one piece
+ * of advice, separated by spaces.  Keep this table in sync with its copy in docs/ETCD.md. */
 static const struct {
     const char *names, *advice;
 } settings[] = {

@@ -1,8 +1,9 @@
 /* listen_check.c - checks that the node can listen on its addresses.
  *
  * The check runs before the data directory is created, so that a mistyped address is never stored
- * there.  A node that has run before with the same raft address waits for a missing address instead
- * of failing.  At boot, the network or DNS may come up after the node. */
+ * there.  At boot, however, the network or DNS may come up later than the node.  So a node that has
+ * run before with its current Raft address does not fail if an address is unavailable, but waits
+ * for it. */
 #include "listen_check.h"
 
 #include "process.h"
@@ -79,10 +80,11 @@ static bool has_others_elsewhere(const struct options *options)
     return false;
 }
 
-/* Warns if the node listens only on a loopback address, although `users` on other machines are
- * expected.  That easily happens on Debian, whose /etc/hosts maps the machine's own name to
- * 127.0.1.1.  There is no warning if a separate listen address was given, because loopback is then
- * intended, for example behind a proxy. */
+/* Warns if the node listens only on a loopback address, although nodes or clients on other machines
+ * are expected to connect.  `users` is "nodes" or "clients".  The mistake is easy to make on
+ * Debian, whose /etc/hosts maps the machine's own name to 127.0.1.1.  There is no warning if a
+ * separate listen address was given, because loopback is then intended, for example behind a
+ * proxy. */
 static void warn_of_loopback(const char *users, const char *kind, const char *address,
                              const char *listen)
 {

@@ -8,9 +8,9 @@
 
 struct process;
 
-/* Blocks while one of the node's addresses does not resolve, or does not belong to this machine.
- * Only a node that has run before with the same raft address waits.  Returns false if SIGTERM or
- * SIGINT has ended the wait. */
+/* Waits until all of the node's addresses resolve and belong to this machine.  A node waits only if
+ * it has run before with its current Raft address.  Returns false if SIGTERM or SIGINT has ended
+ * the wait. */
 bool server_await_addresses(const struct process *process);
 
 /* Checks that all of the node's ports can be bound, and warns if other machines could not reach

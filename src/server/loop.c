@@ -3,25 +3,24 @@
  * In one iteration, libevent polls the sockets, and then runs the events that are ready, the most
  * urgent priority first.  Peer sockets, the storage threads' eventfd and the timers have priority
  * 0, and client sockets have priority 1.  After CLIENTS_WITHIN_MS of work for clients, libevent
- * polls again.  So a burst of clients cannot hold up heartbeats.  A connection to the raft port
- * gets priority 0 only once a member has identified itself on it (src/http/stranger_queue.h).
+ * polls again, so a burst of clients cannot hold up heartbeats.  A connection to the raft port gets
+ * priority 0 only once a member has identified itself on it (src/http/stranger_queue.h).
  *
  * The node handles all input of one iteration together, in node_run at the iteration's end.  That
  * gathers many writes into one batch of log entries, and lets many reads share one round of
  * heartbeats.  For example:
  *
- *     client A sends a PUT     the node queues it and calls `wake`, which activates `iteration_end`
- *     client B sends a PUT     the node queues it
- *     `iteration_end` runs     node_run proposes both writes together
+ *   client A sends a PUT     the node queues it and calls `wake`, which activates `iteration_end`
+ *   client B sends a PUT     the node queues it
+ *   `iteration_end` runs     node_run proposes both writes together
  *
- * `iteration_end` has the clients' priority, so libevent queues it behind the client sockets that
- * the last poll found ready.  Sockets that become ready later are queued behind it, so clients
- * cannot delay it forever.
+ * The event `iteration_end` has priority 1.  It runs after the client sockets that the last poll
+ * found ready, but before those that become ready later.  So clients cannot delay it forever.
  *
- * Peers could delay it, because libevent never gets to priority 1 while every poll finds a peer
- * socket ready.  Therefore `wake` also arms a priority-0 timer that calls node_run after a
- * millisecond.  Peers cannot starve the clients for long either: flow control limits what a peer
- * sends until it gets an answer, and the answers are sent only in node_run. */
+ * Peers could delay `iteration_end`, because libevent never gets to priority 1 while every poll
+ * finds a peer socket ready.  Therefore `wake` also arms a priority-0 timer that calls node_run
+ * after a millisecond.  Peers cannot starve the clients for long either: flow control limits what a
+ * peer sends until it gets an answer, and the answers are sent only in node_run. */
 #include "loop.h"
 
 #include <holdfast/clock.h>
@@ -36,8 +35,8 @@
 
 enum {
     ITERATION_END_WITHIN_MS = 1,
-    /* The longest time spent on clients before the timers and the peers' sockets are polled
-     * again. */
+    /* The event loop serves clients for at most this long before it polls the timers and the peers'
+     * sockets again. */
     CLIENTS_WITHIN_MS = 10,
 };
 
@@ -57,9 +56,10 @@ struct event *loop_event_new(struct loop *loop, int fd, short what, enum loop_pr
     return event;
 }
 
-/* Converts a time of the node's clock to libevent's clock.  The node's clock keeps counting while
- * the machine is suspended, and libevent's does not.  If loop->armed_ms were in the node's time,
- * then after a resume a timer would seem due although libevent fires it much later. */
+/* Converts a time from the node's clock to libevent's clock.  The node's clock keeps counting while
+ * the machine is suspended, and libevent's does not.  So loop->armed_ms is kept in libevent's time.
+ * Otherwise, after a suspension, the timer would seem about to fire when libevent will really fire
+ * it much later. */
 static uint64_t to_libevent_clock(uint64_t ms)
 {
     uint64_t libevent_now_us = clock_monotonic_us();
@@ -98,8 +98,9 @@ static void run(struct loop *loop)
     /* libevent schedules timers from a cached time.  After a long node_run that time is old, and
      * the timer would fire early. */
     event_base_update_cache_time(loop->base);
-    /* The timer was set to end this iteration, which has now ended.  Make `arm` reschedule it, or
-     * it would wake the process needlessly after every request. */
+    /* If the timer was armed only as a fallback for ending this loop iteration, it is no longer
+     * needed.  Make `arm` reschedule it, or it would wake the process needlessly after every
+     * request. */
     if (loop->bounds_iteration)
         loop->armed_ms = UINT64_MAX;
     arm(loop);
@@ -109,7 +110,7 @@ static void on_iteration_end(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
     struct loop *loop = arg;
-    /* If `woken` is clear, the timer has fired first and has already run the node. */
+    /* If `woken` is false, on_timer has already run the node since the wake-up. */
     if (loop->node != NULL && loop->woken)
         run(loop);
 }
@@ -149,8 +150,8 @@ static void wake(void *arg)
     loop->woken = true;
     if (loop->node == NULL)
         return; /* The node is not started yet, and loop_start will run it. */
-    /* A wake from within node_run asks to continue a long task.  Use a timeout of 0, so that
-     * libevent polls the sockets before the task continues. */
+    /* If node_run itself asked for this wake-up, it wants to continue a long task.  Use a timeout
+     * of 0 in that case, so that libevent polls the sockets before the task continues. */
     if (loop->running)
         loop_event_add_ms(loop->iteration_end, 0);
     else

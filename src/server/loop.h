@@ -32,10 +32,10 @@ struct loop {
     bool running;   /* True while node_run is executing. */
     /* True if the node has asked for a call of node_run at the end of this loop iteration. */
     bool woken;
-    /* When `timer` fires, by clock_monotonic_ms, or UINT64_MAX if it is not armed. */
+    /* The time (clock_monotonic_ms) at which `timer` fires, or UINT64_MAX if it is not armed. */
     uint64_t armed_ms;
-    /* True if `timer` is armed as the one-millisecond fallback for `iteration_end`, and false if it
-     * is armed for the node's deadline. */
+    /* True if `timer` is armed to call node_run within a millisecond, in case the event
+     * `iteration_end` has not run by then.  False if `timer` is armed for the node's deadline. */
     bool bounds_iteration;
 };
 
@@ -44,8 +44,8 @@ struct loop {
 bool loop_init(struct loop *loop);
 void loop_fini(struct loop *loop);
 
-/* Returns a host for node_new with the clocks and `wake` filled in, and with `loop` as its `arg`.
- * The caller adds the other callbacks. */
+/* Returns the callbacks to pass to node_new.  The clocks and `wake` are filled in, and `arg` is
+ * `loop`.  The caller adds the other callbacks. */
 struct node_host loop_host(struct loop *loop);
 
 /* Makes the event loop call node_on_storage soon.  The storage threads call this function, as their

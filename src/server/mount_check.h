@@ -1,4 +1,5 @@
-/* mount_check.h - checks how the data directory relates to the machine's mount points. */
+/* mount_check.h - checks whether the disk of the data directory is mounted, and whether the
+ * directory can be moved aside by renaming it. */
 #ifndef SERVER_MOUNT_CHECK_H
 #define SERVER_MOUNT_CHECK_H
 
@@ -6,13 +7,12 @@
 
 struct process;
 
-/* Returns false if /etc/fstab lists a disk on which the data directory belongs, and that disk is
- * not mounted.  `why` (WHY_MAX bytes) then has a message. */
+/* Returns false if, according to /etc/fstab, the data directory should be on a disk that is not
+ * mounted.  It then writes a message to `why` (WHY_MAX bytes). */
 bool server_check_mounts(const struct process *process, char *why);
 
-/* Returns whether the data directory `path` can be moved aside by renaming it.  That is not so
- * for a mount point, or if its parent is not writable.  Nor is it for a symbolic link, because
- * the new directory would then be on another disk. */
+/* Returns false if, according to /etc/fstab, the data directory should be on a disk that is not
+ * mounted.  In that case, writes a message to `why` (WHY_MAX bytes). */
 bool server_is_movable(const char *path);
 
 #endif

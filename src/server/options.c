@@ -254,9 +254,9 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
     return end;
 }
 
-/* Returns true if the flag `name` is given twice in a row with a non-empty list, so that the second
- * list would replace the first.  An empty value in between clears the list on purpose, and is
- * allowed. */
+/* Returns true if the list flag `name` is given a non-empty value twice, so that the second list
+ * would silently replace the first.  That does not count if the flag is given an empty value in
+ * between, which clears the list on purpose. */
 static bool is_list_replaced(int argc, char **argv, const char *name)
 {
     bool has_entries = false;
@@ -288,9 +288,10 @@ static bool check_repeated_lists(int argc, char **argv, char *why)
     return true;
 }
 
-/* Clears --peers, --discover and their related options.  The caller does this when --join comes
- * from a stronger source than they do.  So a new node can use the first members' configuration
- * file, and only add --join to its flags. */
+/* Clears --peers, --discover and their related options.  This is called when --join comes from a
+ * source with higher precedence, for example when --join is a flag and --peers is in the
+ * configuration file.  A new node can thus reuse the initial members' configuration file, and only
+ * add --join to its flags. */
 static void unset_bootstrap(struct options *out)
 {
     out->peers.n = 0;
@@ -299,9 +300,10 @@ static void unset_bootstrap(struct options *out)
     out->dns_server[0] = '\0';
 }
 
-/* Half of the processors stay free for the main thread and the threads that write to disk.  HTTP is
- * at most four fifths of a request's cost, and the main thread does the rest.  So more than four
- * HTTP threads would only wait for the main thread. */
+/* Returns the default number of HTTP threads.  Half of the processors are left for the main thread
+ * and the threads that write to disk.  The HTTP threads do at most four fifths of a request's work,
+ * and the main thread does the rest.  So with more than four HTTP threads, the main thread would be
+ * the bottleneck. */
 uint64_t options_default_http_threads(uint64_t processors)
 {
     return processors <= 2 ? 0 : MIN(processors / 2, 4);

@@ -80,8 +80,8 @@ enum {
     /* The default of --max-connections, unless memory or file descriptors are short. */
     CONNECTIONS_DEFAULT = 64 * 1024,
     STOP_POLL_MS = 10,
-    /* A shutdown ends once the node was idle at this many checks in a row.  At the first check, the
-     * last responses may still be on their way to the clients. */
+    /* A shutdown ends once this many checks in a row have found the node idle.  One check is not
+     * enough, because the last responses may still be on their way to the clients. */
     IDLE_CHECKS = 3,
     /* The time limit for the shutdown of a node that was removed from its cluster. */
     REMOVED_STOP_MS = 1000,
@@ -265,9 +265,10 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     process->check = server_watch_damage(process);
     if (storage_check_maps(options, message) != OK)
         return refuse_start(message);
-    /* A full check can take long, and follows when the process has re-executed itself after finding
-     * damage.  systemd has not noticed that restart, and expects the process to stay responsive.
-     * So a stand-in thread feeds the watchdog and answers health probes meanwhile. */
+    /* CHECK_REQUESTED means that the process has re-executed itself after finding damage, and the
+     * full check that follows can take a long time.  systemd has not noticed the restart, and
+     * expects the process to stay responsive.  So a temporary thread pings systemd's watchdog and
+     * answers health probes during the check. */
     struct stand_in *stand_in = NULL;
     if (process->check == CHECK_REQUESTED)
         stand_in = stand_in_start(&process->options, process->client_tls,
@@ -299,7 +300,8 @@ static int open_stores(struct process *process)
 static int refuse_move(const struct process *process)
 {
     const struct options *options = &process->options;
-    /* Suggest all of --peers for --join, because the other members may have moved too. */
+    /* The error message suggests a --join list.  Put every address from --peers in it, because some
+     * of the other members may have moved as well. */
     char others[MEMBERS_MAX * (ADDRESS_MAX + 1)] = "";
     for (uint32_t i = 0; i < options->peers.n; i++)
         text_append(others, sizeof others, ",", options->peers.at[i]);
@@ -330,8 +332,8 @@ static int check_removed(struct process *process)
     return EXIT_STATUS_REFUSED;
 }
 
-/* Refuses to serve restored or recovered data without the authentication that its former cluster
- * required. */
+/* If the data was restored or recovered from a cluster that required authentication, refuses to
+ * start without authentication. */
 static int check_protections(struct process *process)
 {
     char why[WHY_MAX];
@@ -349,7 +351,8 @@ static int update_raft_address(struct process *process)
     struct identity *identity = &process->config.identity;
     if (strcmp(process->stored_raft_addr, process->options.raft_addr) == 0)
         return EXIT_STATUS_OK;
-    /* `holdfast recover` leaves the stored address empty, so that any address may follow. */
+    /* `holdfast recover` leaves the stored address empty, so that the node may then start at any
+     * address. */
     bool has_moved = process->stored_raft_addr[0] != '\0';
     if (has_moved && !process->may_move)
         return refuse_move(process);
@@ -376,8 +379,8 @@ static bool budget_descriptors(struct process *process)
     if (wanted == 0)
         wanted = (uint32_t)MIN(process->memory_bytes / MEMORY_PER_CONNECTION, CONNECTIONS_DEFAULT);
     struct descriptors *share = &process->descriptors;
-    /* Members may be added later.  So reserve descriptors for the largest possible cluster, or for
-     * as many peers as the limit allows. */
+    /* Members may be added later.  So reserve descriptors for the peers of the largest possible
+     * cluster.  If the descriptor limit is too low for that, the loop below reduces `peers`. */
     uint32_t known_peers = process->config.n_members > 0 ? process->config.n_members - 1 : 0;
     uint32_t peers = MAX(known_peers, VOTERS_MAX - 1);
     uint32_t threads = (uint32_t)process->options.http_threads;
@@ -421,7 +424,7 @@ static int open_transport(struct process *process)
     char message[HTTP_MESSAGE_MAX];
     enum err err = transport_new(process->loop.base, &config, identity->raft_addr,
                                  &process->transport, message);
-    /* The address could be bound a moment ago, so a failure is probably temporary. */
+    /* An earlier check managed to bind this address, so a failure now is probably temporary. */
     return err == OK ? EXIT_STATUS_OK : postpone_start(message);
 }
 
@@ -453,8 +456,8 @@ static void on_removed(void *arg, const char *why)
         bool is_new = process->must_join || process->must_discover;
         bool is_starting =
             status.witness ? status.leader_silence_ms == UINT64_MAX : status.catching_up;
-        /* An existing member that learns of its removal while it starts was down when it was
-         * removed. */
+        /* If an existing member is still starting when it learns of its removal, then it was
+         * removed while it was down. */
         bool was_down = is_starting && !is_new;
         process->after_removal = was_down ? REMOVAL_REJOIN : REMOVAL_WAIT;
         log_warn("this node was removed from the cluster", "why=\"%s\"", why);
@@ -511,8 +514,9 @@ static int open_node(struct process *process)
         node_new(&process->config, &host, process->log, process->state, process->snapshots,
                  transport_network(process->transport), &process->node, message);
     char why[WHY_MAX];
-    /* The stores list no members if the node crashed after it had joined and before it stored them.
-     * Ask the cluster for the members again. */
+    /* ERR_NOT_FOUND means that the stores list no members.  That happens if the node joined a
+     * cluster, but crashed before it stored the member list.  Ask the cluster for the list
+     * again. */
     if (err == ERR_NOT_FOUND && process->options.join.n > 0) {
         if (!server_join(process, why))
             return refuse_start(why);
@@ -606,8 +610,9 @@ static int ask_for_cluster(struct process *process)
     return EXIT_STATUS_OK;
 }
 
-/* If the node has no data directory and needs other nodes to get its identity, blocks until they
- * have answered.  A stand-in thread answers health probes meanwhile. */
+/* A node without a data directory may have to get its identity from other nodes.  In that case this
+ * function blocks until they have answered.  Meanwhile, a temporary thread answers health probes in
+ * place of the node. */
 static int find_cluster(struct process *process)
 {
     if (!process->must_ask_id && !process->must_discover && !process->must_join)
@@ -632,8 +637,9 @@ static int check_former_data(struct process *process)
     enum err err = former_data_check(options, &process->config, why, &give_up);
     if (err == OK)
         return EXIT_STATUS_OK;
-    /* An operator in a hurry pastes the first command in the log.  So log the command that fetches
-     * the data from the cluster first, and the command that gives up the data last. */
+    /* An operator in a hurry will paste the first shell command that the log suggests.  So first
+     * suggest the safe command, which fetches the data from the cluster, and only then the command
+     * that discards the data. */
     int status = err == ERR_LOCKED ? postpone_start(why) : refuse_start(why);
     if (err != ERR_LOCKED)
         server_advise_joining(process);
@@ -702,8 +708,8 @@ static void warn_of_insecure_settings(const struct process *process)
                  "host=%s certificate=%s", host, options->tls_cert);
 }
 
-/* LMDB raises the map size to what a file already uses.  Warns if that has overridden the limit
- * that the operator set with `option`. */
+/* If a file is already larger than the requested map size, LMDB enlarges the map to fit.  This
+ * function warns if the map therefore exceeds the limit that the operator set with `option`. */
 static void warn_if_map_is_larger(const char *option, uint64_t asked_bytes, uint64_t map_bytes)
 {
     if (asked_bytes > 0 && map_bytes > asked_bytes)

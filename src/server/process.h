@@ -26,17 +26,19 @@
 
 /* What the process does after it has shut down because its node was removed from the cluster. */
 enum after_removal {
-    /* Exit, as after any other shutdown.  This is the only choice without --rejoin. */
+    /* Stay up, without serving, until a signal arrives.  After an exit, an automatic restart would
+     * rejoin the cluster and so undo the removal. */
     REMOVAL_EXIT,
-    /* Stay up without serving until a signal arrives, so that no restart undoes the removal. */
+    /* Stay up without serving until a signal arrives.  If the process exited, it might be restarted
+     * and join the cluster again, which would undo the removal. */
     REMOVAL_WAIT,
     /* Move the data directory aside, restart, and join the cluster as a new member. */
     REMOVAL_REJOIN,
 };
 
 struct process {
-    /* The arguments of `holdfast server`.  They are kept for reloads, for restarts, and for the
-     * commands that the log suggests. */
+    /* The arguments of `holdfast server`.  They are kept for reloads and restarts, and to build the
+     * command lines that log messages suggest to the operator. */
     int argc;
     char **argv;
     struct options options;
@@ -51,9 +53,9 @@ struct process {
 
     /* The open and locked data directory.  It stays NULL with --storage=memory. */
     struct data_directory *directory;
-    /* How thoroughly this start has checked the data directory for damage. */
+    /* How thoroughly the data directory was checked for damage when this process started. */
     enum startup_check check;
-    /* With --storage=memory, this takes the place of `directory`.  Otherwise it is NULL. */
+    /* The simulated disk that replaces `directory` with --storage=memory.  Otherwise it is NULL. */
     struct memory_disk *disk;
     struct log_store *log;
     struct state_store *state;
@@ -77,8 +79,9 @@ struct process {
     /* The raft address in the data directory, or --raft-addr if the directory is still to be
      * created.  It is "" after `holdfast recover`. */
     char stored_raft_addr[ADDRESS_MAX + 1];
-    /* True if --raft-addr may differ from `stored_raft_addr`.  The operator shows with --join or
-     * --discover that the node has really moved, and that the address is not a typo. */
+    /* True if --raft-addr may differ from `stored_raft_addr`.  The operator must pass --join or
+     * --discover to confirm that the node has really moved, and that the new address is not a
+     * typo. */
     bool may_move;
     /* True if the node started without a data directory, and finds its cluster with --discover. */
     bool must_discover;
@@ -90,8 +93,8 @@ struct process {
     /* True if the node is a new witness (a voter without data) that must get the cluster's id
      * from one of its --peers. */
     bool must_ask_id;
-    /* True if a signal arrived while the start waited for an address or for other nodes.  The
-     * remaining steps of the start are then skipped. */
+    /* True if a signal arrived during startup, while the process was waiting for an address or for
+     * other nodes.  The remaining steps of the startup are then skipped. */
     bool stopped_early;
 
     /* The peer that has most recently refused this node's connection, or 0 if none has. */

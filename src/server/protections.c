@@ -25,12 +25,12 @@ bool server_check_protections(const struct options *options, const struct statem
     uint64_t recorded = statemachine_protections(sm);
     uint64_t missing = recorded & ~server_protections(options);
     bool had_auth_flag = (recorded & PROTECTED_BY_AUTH) != 0;
-    /* `etcdctl auth enable` turns authentication on in the data itself, so it needs no --auth
-     * flag. */
+    /* After `etcdctl auth enable`, the replicated state itself requires authentication, so the data
+     * is protected without the --auth flag. */
     bool state_requires_auth = statemachine_auth_enabled(sm);
     bool lacks_auth = (missing & PROTECTED_BY_AUTH) != 0 && !state_requires_auth;
-    /* Anyone who can use an unprotected raft port can fetch the whole state.  So data that needs
-     * authentication also needs the peer TLS that its cluster had. */
+    /* Anyone who can reach a raft port without TLS can fetch the whole state.  So if the data
+     * requires authentication and its cluster used peer TLS, this node must use peer TLS too. */
     bool lacks_peer_tls =
         (had_auth_flag || state_requires_auth) && (missing & PROTECTED_BY_PEER_TLS) != 0;
     if (options->insecure || !(lacks_auth || lacks_peer_tls))

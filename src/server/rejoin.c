@@ -3,10 +3,10 @@
  * --rejoin is for nodes that are always restarted with the same flags and the same disk, as in a
  * Kubernetes StatefulSet.  There are two cases:
  *
- *   - The node was removed while it was down.  That it was started again means that it is wanted
- *     again.  So it moves its data directory aside, restarts, and joins as a new member.
- *   - The node was removed while it ran.  If it exited, it would be restarted and join again, which
- *     would undo the removal.  So it stays up without serving, until it is stopped. */
+ *   - The node was removed while it was down.  Someone has started it again, so it is wanted
+ *     back.  It moves its data directory aside, restarts, and joins as a new member.
+ *   - The node was removed while it ran.  If it exited, it would be restarted and join again,
+ *     which would undo the removal.  So it stays up without serving, until it is stopped. */
 #include "rejoin.h"
 
 #include "damage.h"

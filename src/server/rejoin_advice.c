@@ -72,7 +72,8 @@ static char *start_command(const struct process *process, char *before, const ch
     for (int i = 1; i < process->argc; i++) {
         const char *value;
         const struct flag *flag = flags_find(options_table, 0, process->argv[i], &value);
-        /* The flags were valid at the start, so this word is the separator "--". */
+        /* The arguments were already validated at startup, so a word that is not a flag can only be
+         * the separator "--". */
         if (flag == NULL)
             continue;
         /* The value may be a separate word, as in `--id n1`. */
@@ -131,8 +132,8 @@ void server_advise_joining(const struct process *process)
 {
     char others[PEER_LIST_MAX];
     if (process->options.peers.n == 0 || process->must_discover)
-        /* There is no cluster to fetch data from: the node has no peers, or the peers that it
-         * discovered are empty too. */
+        /* There is no cluster to fetch data from.  Either the node has no peers, or it found them
+         * with --discover and they have no data either. */
         return;
     list_others(process, others);
     log_command("if this node was a member, and the others have a leader, run this to fetch the "
@@ -146,8 +147,9 @@ void server_advise_on_first_start(const struct process *process, const char *fir
     bool is_first = strcmp(first, process->options.raft_addr) == 0;
     snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
              process->config.identity.cluster);
-    /* Restored data must first be recovered into a cluster of one, or moved aside.  An empty
-     * directory needs neither, because the next start recreates it. */
+    /* If this node has data from a backup, the command needs an extra step: the first node recovers
+     * the data into a cluster of one, and any other node moves the data aside.  An empty directory
+     * needs no such step, because the next start recreates it. */
     if (restored)
         before = is_first ? server_tool_command(recover, process->path)
                           : server_aside_command(process->path);
@@ -181,8 +183,8 @@ void server_warn_if_alone(const struct process *process)
     free(command);
 }
 
-/* For a node with --rejoin, logs how to give it a new volume in Kubernetes.  The node does not
- * discard its data by itself here, because that may be the only good copy. */
+/* If the node runs with --rejoin, logs how to give it a new volume in Kubernetes.  The node does
+ * not discard its data by itself in this case, because the data may be the only good copy. */
 static void advise_new_volume(const struct process *process)
 {
     if (process->options.rejoin)
@@ -197,8 +199,9 @@ void server_refused(const struct process *process, const char *why)
 {
     const char *by =
         process->node != NULL ? node_address(process->node, process->refused_by) : NULL;
-    /* Another process runs on a copy of this data directory.  Do not suggest --replace, which would
-     * remove that working member from the cluster. */
+    /* If the refusal says that this node is a duplicate, another process runs on a copy of this
+     * data directory.  Do not suggest --replace then, because it would remove that working member
+     * from the cluster. */
     if (slice_has_prefix(slice_text(why), slice_text(REFUSAL_DUPLICATE)))
         panic(
             EXIT_STATUS_REFUSED,

@@ -12,8 +12,8 @@ struct process;
  * `replace` is the value for --replace, or NULL for none.  The caller frees the command. */
 char *server_rejoin_command(const struct process *process, const char *join, const char *replace);
 
-/* Call this when the cluster refuses this node for good, for the reason `why`.  Logs how to join
- * again, and ends the process with EXIT_STATUS_REFUSED. */
+/* Call this when the cluster has permanently refused this node.  `why` is the reason.  Logs how to
+ * rejoin the cluster, and exits with EXIT_STATUS_REFUSED. */
 _Noreturn void server_refused(const struct process *process, const char *why);
 
 /* Call this when the node has stopped serving ("is fenced") because a restored or recovered copy
@@ -21,17 +21,20 @@ _Noreturn void server_refused(const struct process *process, const char *why);
  * continue with the old cluster. */
 void server_advise_on_fence(const struct process *process, const char *raft_addr);
 
-/* Call this when the node cannot start because its files are damaged.  Logs the commands that
- * fetch the data from the other members, or save what is left of it. */
+/* Call this when the node cannot start because its files are damaged.  Logs the commands with which
+ * the operator can fetch the data from the other members, or salvage what is left of the local
+ * data. */
 void server_advise_on_damage(const struct process *process);
 
-/* Call this when a node with --peers has no data directory, but seems to have had one.  Logs the
- * command with which it joins those peers, and replaces the member that it used to be. */
+/* Call this when a node with --peers has no data directory, but seems to have had one.  Logs a
+ * command that makes the node join those peers as a replacement for the member that it used to
+ * be. */
 void server_advise_joining(const struct process *process);
 
-/* Call this when a new cluster waits for initial members that do not start.  Logs the command
- * for this node to go on without them: the node at the address `first` starts alone, and the
- * others join it.  `restored` says whether this node has data from a backup. */
+/* Call this when a new cluster is waiting for initial members that have not started.  Logs the
+ * command that the operator can run on this node to go on without them.  With that command, the
+ * node at the address `first` starts a cluster alone, and every other node joins it.  `restored` is
+ * true if this node has data from a backup. */
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored);
 
 /* Logs a warning if --peers or --join names other nodes, but this node has already created a

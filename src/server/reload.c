@@ -59,9 +59,10 @@ static void apply(struct process *process)
     admission_set_limits(process->admission, &admission);
 }
 
-/* Copies each changed OPTION_LIVE option from `fresh` to the process, and lists the names of all
- * changed options in `out`.  Options for creating or joining a cluster are skipped, because the
- * start itself may have overwritten them, as --discover does with --join. */
+/* Copies each changed option that needs no restart (OPTION_LIVE) from `fresh` to the process, and
+ * lists the names of all changed options in `out`.  Options for creating or joining a cluster are
+ * skipped, because the startup code may have changed their values.  For example, --discover
+ * overwrites --join. */
 static void copy_live_options(struct process *process, const struct options *fresh,
                               struct reloaded *out)
 {

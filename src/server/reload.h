@@ -8,14 +8,15 @@
 
 #include <stdbool.h>
 
-/* Reads the options, certificates, keys and root tokens again, applies what can change without a
- * restart, and logs the outcome.  `out` receives what has changed.  If an option is invalid,
- * changes no option, and returns false with a message in `why` (WHY_MAX bytes).  This is an
- * api_reload_fn, whose argument `process` is the struct process. */
+/* Rereads the options, certificates, keys and root tokens, applies the changes that need no
+ * restart, and logs the outcome.  `out` receives what has changed.  If any option is invalid, all
+ * options keep their old values, and the function returns false with a message in `why` (WHY_MAX
+ * bytes).  `process` points to the struct process; it is a void pointer so that the function is an
+ * api_reload_fn. */
 bool server_reload(void *process, struct reloaded *out, char *why);
 
-/* Copies those options to the client API's `config` that can change without a restart.  The
- * start uses this function too. */
+/* Copies the options that can change without a restart into the client API's `config`.  Called both
+ * at start-up and on a reload. */
 void server_live_api_settings(const struct options *options, struct api_config *config);
 
 /* Returns the settings for authentication, rate limits and the audit log.  The result points

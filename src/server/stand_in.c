@@ -23,9 +23,10 @@
 
 enum {
     WATCHDOG_CHECK_MS = 200,
-    CONNECTIONS_MAX = 16, /* This limit applies to each of the two ports separately. */
-    /* At the connection limit, the server may close connections that have been idle this long.  A
-     * real probe sends its request at once, so idle clients cannot lock probes out. */
+    /* The limit applies separately to each of the two ports, --http-listen and --http-plain. */
+    CONNECTIONS_MAX = 16,
+    /* At the connection limit, the server may close connections that have been idle this long, so
+     * that idle clients cannot lock out health probes.  A real probe sends its request at once. */
     EVICT_AFTER_MS = 100,
     CLIENT_TIMEOUT_MS = 2000,
 };

@@ -1,11 +1,11 @@
 /* stand_in.h - shows that the process is alive while it has no running node.
  *
- * That is the case before the process has found its cluster, during a check of its files, and after
- * its removal from the cluster.  These phases have no time limit, and a restart would not shorten
- * them.  But systemd and Kubernetes restart a process that seems dead.
+ * The process has no running node before it has found its cluster, during a check of its files, and
+ * after its removal from the cluster.  These phases have no time limit, and a restart would not
+ * shorten them.  But systemd and Kubernetes restart a process that seems dead.
  *
- * So a *stand-in* thread feeds systemd's watchdog, and answers on the client port: /livez passes,
- * and every other request gets 503 with the reason. */
+ * So during these phases a *stand-in* thread feeds systemd's watchdog and answers on the client
+ * port.  /livez succeeds, and every other request gets 503 with the reason. */
 #ifndef SERVER_STAND_IN_H
 #define SERVER_STAND_IN_H
 

@@ -21,7 +21,8 @@
 enum {
     STATUS_BYTES_MAX = 1024,
     FEEDS_PER_INTERVAL = 3,
-    /* The extra time that we ask systemd for, to close the files after the node has stopped. */
+    /* At shutdown, we ask systemd for this much extra time to close the files after the node has
+     * stopped. */
     EXIT_MS = 10 * 1000,
 };
 

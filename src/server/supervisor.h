@@ -10,8 +10,8 @@
  * is not set.  A notification is lost if the socket is full.  So call systemd_ready and
  * systemd_status repeatedly while they apply: they send only what has not been delivered yet. */
 
-/* Reports READY=1.  `systemctl start` then returns, and so a rolling restart goes on to the next
- * member. */
+/* Reports READY=1 to systemd.  `systemctl start` waits for this report, so a rolling restart moves
+ * on to the next member only afterwards. */
 void systemd_ready(void);
 /* Sets the line of text that `systemctl status` shows. */
 void systemd_status(const char *text);
@@ -22,8 +22,9 @@ void systemd_stopping(uint64_t within_ms);
  * several times a second, from any thread. */
 void systemd_watchdog(uint64_t now_ms);
 
-/* Prepares a wait in a plain loop that calls waiting_is_stopped.  Blocks SIGTERM and SIGINT until
- * waiting_end, so that the loop can pick them up, and ignores SIGHUP. */
+/* Call this before a blocking wait loop, outside the event loop, that polls waiting_is_stopped.
+ * Blocks SIGTERM and SIGINT until waiting_end, so that waiting_is_stopped can detect them.  Also
+ * ignores SIGHUP. */
 void waiting_begin(void);
 /* Feeds systemd's watchdog, and sleeps for up to a second.  Returns true if SIGTERM or SIGINT has
  * arrived. */

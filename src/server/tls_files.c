@@ -141,9 +141,9 @@ bool server_open_tls(struct process *process, char *why)
 
 /* ---- while the node runs */
 
-/* Reloads the files of `tls` if they have changed, or in any case if `now` is set.  Returns true if
- * they were reloaded.  Logs the outcome under the flag name `option`, and also adds it to `out`
- * unless that is NULL. */
+/* Reloads the files of `tls` if they have changed, or unconditionally if `now` is set.  Returns
+ * true if they were reloaded.  Logs the outcome, and also records it in `out` unless `out` is NULL.
+ * `option` is the name of the command-line flag to mention there. */
 static bool reload(struct tls *tls, const char *option, bool now, struct reloaded *out)
 {
     char why[WHY_MAX], text[WHY_MAX + 64];

@@ -14,10 +14,11 @@ struct process;
 /* The state of the periodic check of the certificate files. */
 struct tls_watch {
     struct event *timer;
-    /* When the certificates' expiry dates were last checked.  With 0, the next tick checks them. */
+    /* When the certificates' expiry dates were last checked.  If this is 0, they are checked the
+     * next time `timer` fires. */
     uint64_t expiry_checked_ms;
-    /* True if we have warned that the client or peer certificate expires, and it was not renewed
-     * since. */
+    /* True if we have warned that the client port's or the raft port's certificate is expiring, and
+     * that certificate has not been renewed since. */
     bool client_expiry_is_logged, peer_expiry_is_logged;
 };
 

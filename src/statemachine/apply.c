@@ -35,9 +35,10 @@
 #include <holdfast/statemachine_import.h>
 #include <holdfast/statemachine_reads.h>
 
-/* Subtracts from the time budget `*work` the cost of decoding the command's operations, which every
- * call repeats, and of checking their permissions in the first call.  Callers do this after the
- * real work, because otherwise a small budget would be used up before any progress is made. */
+/* Subtracts a command's overhead from the time budget `*work`.  A command may take several calls to
+ * run.  Its operations are decoded in every call, and their permissions are checked in the first
+ * call only.  Call this function after running the operations, or the overhead could use up a small
+ * budget before any progress is made. */
 static void spend_on_steps(const struct command *command, bool is_first_call, uint64_t *work)
 {
     enum { WORK_DECODE_STEP = 2 };
@@ -143,8 +144,8 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     struct command command;
     if (!command_decode_entry(entry->payload, sm->ops, &command))
         return ERR_FOREIGN;
-    /* `sm->idempotency` points into the entry, which may be at another address than in the last
-     * call. */
+    /* A command may take several calls to apply, and the entry may move in memory between them.
+     * `sm->idempotency` points into the entry, so refresh it. */
     if (is_running(sm))
         sm->idempotency = command.idempotency;
     uint64_t revision = sm->mvcc.revision;
@@ -166,9 +167,9 @@ static enum err apply_entry(struct statemachine *sm, const struct record *entry,
 {
     enum err err = OK;
     *done = false;
-    /* If the next revision has changes although no transaction is running, the state was loaded
-     * from a flush in the middle of an entry.  Roll those changes back before the entry starts
-     * over. */
+    /* Unfinished changes without a running transaction mean that the state was loaded from a flush
+     * made in the middle of an entry.  Roll those changes back before the entry is applied again
+     * from its start. */
     if (!is_running(sm) && sm->mvcc.unfinished_changes > 0)
         return program_roll_back(sm, work);
     if (sm->awaits_jump)

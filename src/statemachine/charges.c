@@ -1,19 +1,22 @@
 /* charges.c - refuses the writes that would exceed the charge limit or the quota
  * (docs/internals/SPACE.md).
  *
- * A *charge* is the most that a write can add to the state's file.  The state has the running total
- * of all charges.  The *charge limit* is the total up to which a majority has promised space.  The
- * quota limits the size of the live keys and values.  All these numbers are replicated, so each
- * node refuses the same writes.
+ * A write's *charge* is the most bytes that it can add to the state's file.  The state keeps a
+ * running total of all charges.  The *charge limit* is the highest total for which a majority has
+ * promised disk space.  The quota limits the size of the live keys and values.  All these numbers
+ * are replicated, so every node refuses the same writes.
  *
- * A program, which is a list of operations on keys, is checked at each put, and rolled back if the
- * put does not fit.  Other commands cannot be rolled back, so they are checked before they begin.
+ * A program (a list of operations on keys) is checked at each put, and is rolled back if the put
+ * does not fit.  Other commands cannot be rolled back, so they are checked before they begin.
  *
- * A delete has no charge, because the put that created the key has paid for it.  But emptying a
- * full store needs two kinds of small writes: the stored result of a delete that has an idempotency
- * key, and the *claim*, a key that marks a queue's job as taken until its worker deletes it.  These
- * writes may exceed the limits by an *overdraft*.  Every overdraft is bounded by space that the
- * members keep in reserve, because a member whose file is really full could not apply any
+ * A delete has no charge, because the charge of the put that created the key includes it.  But
+ * emptying a full store needs two kinds of small write:
+ *
+ *   - the stored result of a delete that has an idempotency key;
+ *   - a *claim*, which is a key that marks a queue's job as taken until the worker deletes it.
+ *
+ * These writes may exceed the limits by an *overdraft*.  An overdraft never exceeds the space that
+ * the members keep in reserve, because a member whose file is really full could not apply any
  * delete. */
 #include "charges.h"
 #include "idempotency.h"
@@ -34,22 +37,28 @@
 #include <holdfast/state_store.h>
 
 enum {
-    /* The result that is stored for any idempotency key may exceed the charge limit by this much.
-     * The space comes out of the pages that every member reserves (STATE_RESERVE_PAGES). */
+    /* The result of a request with an idempotency key is stored for retries.  Storing it may exceed
+     * the charge limit, which caps the growth of the state, by this much.  The space comes out of
+     * the pages that every member reserves (STATE_RESERVE_PAGES). */
     RESULT_OVERDRAFT_BYTES = 512 * 1024,
-    /* The result of a command that changes keys may exceed the limit by this larger amount, so that
-     * requests which change nothing cannot use up the space that deletes need. */
+    /* If the command changes keys, its stored result may exceed the charge limit (the cluster's
+     * limit on disk space) by this many bytes.  The allowance is larger than
+     * RESULT_OVERDRAFT_BYTES, so that requests that change nothing cannot use up the space that
+     * deletes need. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
-    /* For such results the members also reserve the space of one result for each live key, up to
-     * this total.  That is enough for tens of thousands of results that no client acknowledges. */
+    /* So that deletes can store their results, each member also reserves the space of one result
+     * per live key, up to this total.  That is enough for tens of thousands of results that clients
+     * never acknowledge. */
     RESULT_RESERVE_BYTES_MAX = 6 * 1024 * 1024,
-    /* A worker's claim on a job may exceed the quota by this much.  It may exceed the charge limit
-     * by this much more than the result of a delete may. */
+    /* When a KV_POP claims a job from a queue, the new key may exceed the quota by this much.  It
+     * may exceed the charge limit by this much plus the overdraft that is allowed for a delete's
+     * result. */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
-    /* The charge limit can fall far below the total that is already charged, as when a full member
-     * becomes necessary for the majority.  A result is stored even then, as long as all stored
-     * results together stay below this size. */
+    /* The limit on disk space (the charge limit) can fall far below what is already used, for
+     * example when the majority comes to depend on a member whose disk is full.  The result for an
+     * idempotency key is stored even then, as long as all stored results together stay below this
+     * size. */
     RESULTS_ALWAYS_STORED_BYTES = 256 * 1024,
 };
 
@@ -64,8 +73,8 @@ static bool adds_rights(const struct command *command)
     return command->type == COMMAND_SET_ROLE || command->type == COMMAND_SET_TOKEN;
 }
 
-/* Returns the charge for the rows that the command writes other than keys: roles, tokens and
- * leases. */
+/* Returns the most bytes that the command can add to the state file for roles, tokens and leases.
+ * Keys are not counted. */
 static uint64_t rows_charge(const struct command *command)
 {
     if (adds_rights(command))
@@ -80,9 +89,10 @@ static uint64_t rows_charge(const struct command *command)
     return leases * state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
 }
 
-/* Returns an estimate of how much the command adds to the state.  It assumes that each put creates
- * its key, and that all branches of a transaction run.  It leaves out the claims that pops create,
- * because those may exceed the limits. */
+/* Returns an estimate of how much the command adds to the state.  Assumes that each put creates a
+ * new key, and that all branches of a transaction run.  A KV_POP may create a key that marks a
+ * queue item as taken.  That key is not counted, because it is allowed to exceed the space
+ * limits. */
 static struct growth growth_of(const struct command *command)
 {
     struct growth all = { .charge = rows_charge(command) };
@@ -96,7 +106,7 @@ static struct growth growth_of(const struct command *command)
     if (command->type != COMMAND_IMPORT || command->import.action == IMPORT_SET_LEASES)
         return all;
     for (struct slice items = command->import.items; kv_items_next(&items, &item);) {
-        /* Version 0 marks an imported delete, which has no charge. */
+        /* An imported item with version 0 is a delete.  No disk space is counted for it. */
         if (item.version == 0)
             continue;
         growth_add_put(&all, item.key.size, NULL, item.value.size, item.lease != 0);
@@ -127,10 +137,11 @@ static bool has_branch_that_only_deletes(const struct command *command)
     return deletes && !puts;
 }
 
-/* The leader of a full cluster refuses every command whose expected charge is above 0.  So the
- * charge is 0 for a retry that only returns a stored result.  It is also 0 for a transaction such
- * as "delete the key if it exists, else create it", which must get its chance to take the first
- * branch. */
+/* A command's charge is the disk space that is counted for it.  When the cluster is full, the
+ * leader refuses every command whose expected charge is above 0.  So this function returns 0 for
+ * two kinds of command that must still get through: a retry that only returns a stored result, and
+ * a transaction with a branch that only deletes, such as "delete the key if it exists, else create
+ * it". */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command)
 {
     if (idempotency_has_result(sm, command) || has_branch_that_only_deletes(command))
@@ -152,16 +163,16 @@ static uint64_t result_charge(size_t size)
     return state_row_charge(TABLE_IDEMPOTENCY, IDEMPOTENCY_ROW_KEY_MAX, size);
 }
 
-/* Returns the space that each member keeps for the stored results of deleting `keys` keys one by
- * one. */
+/* Returns the disk space that each member reserves so that `keys` keys can be deleted one by one.
+ * Each delete with an idempotency key needs space to store its result. */
 static uint64_t result_reserve(uint64_t keys)
 {
     return min_u64(keys * result_charge(result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
 }
 
-/* Returns by how much the stored result of a command that changes keys may exceed the charge limit.
- * The amount depends on the number of keys before the entry, so it does not shrink while the entry
- * deletes keys. */
+/* Returns by how many bytes a command that changes keys may exceed the limit on disk space
+ * (`charge_limit`) in order to store its result for retries.  The allowance is based on the number
+ * of keys before the log entry, so it does not shrink while the entry deletes keys. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
     return DELETE_OVERDRAFT_BYTES + result_reserve(sm->applied_keys);
@@ -174,13 +185,15 @@ static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uin
     uint64_t total = sm->mvcc.charged + charge;
     if (charge == 0 || excess(total, sm->charge_limit) <= overdraft)
         return OK;
-    /* The leader learns what the entry needed so far, and tries to raise the limit by that much. */
+    /* Record how many bytes the entry has needed up to this point.  The leader will try to raise
+     * the limit by that much. */
     sm->needed_bytes = total - sm->applied_charged;
     return ERR_NO_SPACE;
 }
 
-/* Even above the quota, a put is allowed if it does not grow the data, or if its entry has already
- * deleted as much as the put adds. */
+/* Returns true if a put would take the data more than `overdraft` bytes beyond the quota.  Two
+ * kinds of put are allowed even then: a put that does not grow the data, and a put whose log entry
+ * has already deleted as much as the put adds. */
 static bool exceeds_quota(const struct statemachine *sm, struct growth growth, uint64_t overdraft)
 {
     uint64_t data = sm->mvcc.data_bytes + (uint64_t)growth.data_bytes;
@@ -202,9 +215,9 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth)
     return check_charge_limit(sm, growth.charge, delete_overdraft(sm) + CLAIM_OVERDRAFT_BYTES);
 }
 
-/* Checks that a result of `size` bytes can be stored for the entry's idempotency key, if it has
- * one.  If not, returns ERR_KEYS_FULL.  The client libraries then send the command again without
- * its key, so a delete works however many results are stored. */
+/* Returns ERR_KEYS_FULL if the entry has an idempotency key, and there is no space to store its
+ * result of `size` bytes.  The client libraries then resend the command without the idempotency
+ * key.  So a delete still works when stored results have used up the space. */
 static enum err check_result(struct statemachine *sm, size_t size, uint64_t overdraft)
 {
     if (sm->idempotency.key.size == 0 ||
@@ -214,9 +227,10 @@ static enum err check_result(struct statemachine *sm, size_t size, uint64_t over
     return check_charge_limit(sm, charge, overdraft) == OK ? OK : ERR_KEYS_FULL;
 }
 
-/* This check grants the larger overdraft of commands that change keys.  If the command then changes
- * nothing, charges_end checks again with the smaller one.  Checking only afterwards could make a
- * node roll back the delete of a million keys. */
+/* This check runs before the command, and assumes that the command will change keys.  The stored
+ * result of such a command may exceed the space limit by a larger margin (overdraft).  If the
+ * command changes nothing after all, charges_end checks again with the smaller margin.  Checking
+ * only afterwards could force a node to roll back the delete of a million keys. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes)
 {
     return check_result(sm, result_size_max(ops, value_bytes), delete_overdraft(sm));

@@ -93,8 +93,8 @@ static struct slice put_row(struct statemachine *sm, const char *row, raft_index
     return slice_of(text, (size_t)size);
 }
 
-/* Updates the configuration's part of the digest, by which nodes compare their states.  A
- * configuration that no log entry has set comes from the node's own startup, and is left out. */
+/* Updates the checksum of the configuration, which is part of the digest that nodes compare.  The
+ * checksum is 0 if the configuration came from the node's own startup and not from a log entry. */
 static void update_checksum(struct statemachine *sm, struct slice row)
 {
     uint16_t version = sm->configuration.members.version;
@@ -117,10 +117,10 @@ static void put_removed(struct statemachine *sm)
     tables_put_text(&sm->mvcc.tables, ROW_REMOVED, slice_of(text, (size_t)size));
 }
 
-/* Derives the timeline, a number that distinguishes this cluster's revisions from those of a
- * rebuilt cluster.  The first configuration entry contains random numbers (the incarnations of the
- * members' data directories), so it differs even between clusters with the same addresses and id.
- * The lowest bit is set because 0 means that there is no timeline yet. */
+/* Sets the timeline, a number that distinguishes this cluster's revisions from those of a rebuilt
+ * cluster.  It is a checksum of the first configuration entry.  That entry contains the random ids
+ * of the members' data directories, so it differs even between clusters with the same addresses and
+ * cluster id.  The lowest bit is set because 0 means "no timeline yet". */
 static void begin_timeline(struct statemachine *sm, struct slice first_entry)
 {
     sm->timeline = checksum(0, first_entry) | 1;
@@ -129,9 +129,9 @@ static void begin_timeline(struct statemachine *sm, struct slice first_entry)
 
 /* ---- parsing the rows */
 
-/* Copies the text from *at up to the next character `end` into `out`, as a C string, and moves *at
- * past that character.  Returns false if `end` does not occur before `stop`, or `out` is too
- * small. */
+/* Copies the text from *at up to the next occurrence of the delimiter `end` into `out`, as a C
+ * string, and moves *at past the delimiter.  Returns false if the delimiter does not occur before
+ * `stop`, or if `out` is too small. */
 static bool take(const char **at, const char *stop, char end, char *out, size_t capacity)
 {
     const char *found = memchr(*at, end, (size_t)(stop - *at));
@@ -213,7 +213,9 @@ static bool parse_configuration(struct slice text, uint16_t version, raft_index 
 static bool parse_removed(struct statemachine *sm, struct slice text)
 {
     const char *at = text.data;
-    size_t size = text.size + 1; /* No space follows the last id. */
+    /* A space follows each id except the last.  Add 1 for that missing space, so that every id
+     * counts as ID_FIELD_SIZE bytes. */
+    size_t size = text.size + 1;
     if (size % ID_FIELD_SIZE != 0 || size / ID_FIELD_SIZE > REMOVED_MAX)
         return false;
     for (size_t i = 0; i < text.size; i += ID_FIELD_SIZE) {
@@ -332,8 +334,8 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
     ASSERT(!sm->configured && configuration_valid(configuration));
     sm->configuration = sm->first = *configuration;
     sm->configured = sm->first_known = true;
-    /* A restored state still has the names and addresses of the old cluster's members.  Delete
-     * those that are not members of the new cluster. */
+    /* A restored state still has the names and addresses of the old cluster's members.  Delete the
+     * records of the nodes that are not members of the new cluster. */
     for (uint32_t i = sm->n_members; i-- > 0;)
         if (configuration_slot(configuration, sm->members[i].id) < 0)
             members_forget(sm, sm->members[i].id);

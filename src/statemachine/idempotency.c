@@ -1,18 +1,18 @@
 /* idempotency.c - stores the result of each command that has an idempotency key, and returns that
  * result if the client retries the command.
  *
- * All results are kept in memory, and as rows of TABLE_IDEMPOTENCY.  A result
- * is dropped when its client acknowledges it, or when its *window* has passed: the time for which
- * the command asked it to be kept.  A result is never evicted to make room.  New commands are
- * refused instead.
+ * All results are kept in memory, and as rows of TABLE_IDEMPOTENCY.  Each command says how long its
+ * result must be kept; this time is its *window*.  A result is dropped when its window has passed
+ * or its client acknowledges it.  A result is never evicted to make room.  New commands are refused
+ * instead.
  *
- * Windows are measured by a replicated clock that adds up the differences between the time stamps
- * of entries in the same term.  So a new leader whose wall clock is an hour ahead expires no
- * result.
+ * Windows are measured by a replicated clock, which advances only by the difference between time
+ * stamps of the same term.  So results do not expire early if a new leader's wall clock is an hour
+ * ahead.
  *
- * The state may be flushed while an entry is partly applied, and a rollback undoes only changes of
- * keys.  So idempotency_find changes no row.  idempotency_applied makes all changes, once the entry
- * is complete. */
+ * The state may be flushed while an entry is partly applied.  Rolling that entry back would restore
+ * the keys, but not the rows of this table.  So idempotency_find changes no row, and
+ * idempotency_applied makes all changes once the entry is complete. */
 #include "idempotency.h"
 #include "mvcc/tables.h"
 #include "mvcc/work.h"
@@ -48,7 +48,8 @@ struct saved_results {
     struct results_by_key by_key;
     struct results_by_end by_end;
     uint64_t n;
-    uint64_t stored_bytes; /* The total size of the results' rows, with their keys. */
+    /* The total size of the rows that store the saved results, including the rows' keys. */
+    uint64_t stored_bytes;
     struct budget keys, bytes;
     bool has_clock;
     struct idempotency_clock clock;
@@ -96,9 +97,9 @@ static struct slice clock_row(const struct saved_results *all,
     return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
-/* Stores `now_ms` in the clock by which results expire, at most once a second within a term.  A
- * change of leader loses the time since the last update, but that only keeps results a bit
- * longer. */
+/* Advances the stored clock by which idempotency results expire to `now_ms`.  Within a term, it
+ * does so at most once a second.  When the leader changes, the time since the last update is not
+ * counted, but that only keeps results a little longer. */
 static void tick(struct statemachine *sm, const struct record *entry, uint64_t now_ms)
 {
     struct saved_results *all = sm->saved_results;
@@ -173,8 +174,9 @@ static void store(struct statemachine *sm, struct saved_result *saved_result)
     keep(sm->saved_results, saved_result);
 }
 
-/* Deletes a stored result.  Clients acknowledge most results before the next flush, so the row
- * usually just leaves the write buffer and never reaches the disk. */
+/* Deletes the stored result of a write with an idempotency key.  Clients acknowledge most results
+ * before the next flush, so the row is usually just removed from the write buffer and never reaches
+ * the disk. */
 static void drop(struct statemachine *sm, struct saved_result *saved_result)
 {
     tables_replace(&sm->mvcc.tables, TABLE_IDEMPOTENCY, key_of(saved_result),
@@ -184,9 +186,10 @@ static void drop(struct statemachine *sm, struct saved_result *saved_result)
 
 /* ---- before a command */
 
-/* Returns true if the stored result is larger than an ordinary entry may return.  A small retry can
- * fetch a result of megabytes.  Such a retry is as expensive as the original request, so the leader
- * must propose it again through its queue for expensive writes. */
+/* Returns true if `entry` was proposed as an ordinary write, but `stored_result` is too large for
+ * one.  A retry may be small and still fetch a stored result of megabytes.  That is as expensive as
+ * the original request, so the leader must propose the retry again through its queue for expensive
+ * writes. */
 static bool is_too_large_for(const struct record *entry, const struct command *command,
                              struct slice stored_result)
 {
@@ -250,7 +253,8 @@ static void remember(struct statemachine *sm, const struct command_result *resul
     const struct idempotency *idempotency = &sm->idempotency;
     struct saved_result *old = find(sm->saved_results, sm->idempotency_owner, idempotency->key);
     struct saved_result *new;
-    /* The result is stored already, but the retry may ask to keep it for longer. */
+    /* This write is a retry, so its result is already stored.  But the retry may ask to keep the
+     * result for longer. */
     if (result->replayed) {
         struct idempotency_row row = row_of(old);
         if (row.window_ms >= idempotency->window_ms)
@@ -270,9 +274,9 @@ static void remember(struct statemachine *sm, const struct command_result *resul
     store(sm, new);
 }
 
-/* Returns how many expired results `entry` may drop.  A compaction drops many more than other
- * entries, because a stored result may contain an old value that the compaction is meant to
- * erase. */
+/* Returns how many expired results of idempotent writes may be dropped while `entry` is applied.
+ * The limit is much higher for a compaction entry, because a stored result may contain an old value
+ * that the compaction is meant to erase. */
 static int expired_limit(const struct record *entry)
 {
     bool compacts = entry->kind == RAFT_DATA && command_has_type(entry->payload, COMMAND_COMPACT);

@@ -39,8 +39,9 @@
 #include <stdio.h>
 
 static const char IMPORT_ROW[] = "import";
-/* A key that is inserted into an old revision needs a number within that revision (kv_position.sub)
- * that no other change has.  These numbers start here, far above those of ordinary changes. */
+/* An import may insert a key into an old revision.  That change needs a sub-revision
+ * (kv_position.sub) that no other change in the revision has.  So the import's sub-revisions start
+ * at this value, far above those of ordinary changes. */
 #define FIRST_SUB (UINT64_C(1) << 31)
 enum { ROW_MAX = 128 };
 
@@ -113,8 +114,8 @@ static uint32_t next_sub(struct statemachine *sm)
     return sub;
 }
 
-/* Replaces the key by etcd's version in `change`, without making a new revision.  If `change` has
- * version 0, only removes the key. */
+/* Replaces the key with the imported item `change`, without creating a new revision.  If
+ * `change->version` is 0, the item is a delete, and the key is only removed. */
 static enum err load_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -135,9 +136,10 @@ static enum err load_change(struct statemachine *sm, const struct kv_item *chang
     return err;
 }
 
-/* Replays one of etcd's changes as an ordinary put or delete.  If the copy was exact before, the
- * key gets the same revision and version as in etcd, so they need not be set.  Otherwise the import
- * tool notices that its checksum differs from sm->import.digest. */
+/* Replays one of etcd's changes as an ordinary put or delete.  The key's revision and version are
+ * not set explicitly: as long as the copied data has matched etcd's so far, they come out the same
+ * as in etcd.  If they do not, the import tool notices, because its own checksum then differs from
+ * sm->import.digest. */
 static enum err append_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -203,9 +205,9 @@ static enum err append(struct statemachine *sm, struct slice changes, uint64_t t
         if (more && next.revision == change.revision)
             continue;
         mvcc_commit(&sm->mvcc);
-        /* A revision that only deletes keys which the copy lacks changes nothing here, so the
-         * revision number did not advance.  Set it to etcd's number, which also marks the copy as
-         * not exact. */
+        /* One of etcd's revisions may only delete keys that were never imported.  It then changes
+         * nothing here, so our revision number has not advanced.  Jump to etcd's number, which also
+         * marks the import as not exact. */
         if (sm->mvcc.revision != change.revision)
             compact_all(sm, change.revision, time_ms);
     }
@@ -241,8 +243,8 @@ static enum err check(const struct statemachine *sm, const struct import_step *s
     if ((adds || action == IMPORT_FINISH) &&
         statemachine_count_leases(sm, &(uint64_t){ 0 }) > LEASES_MAX)
         return ERR_TOO_LARGE;
-    /* Each imported key may insert two changes: a delete of its old version, and the new version.
-     */
+    /* Fail if this step could run out of sub-revisions.  Each imported key may use two: one to
+     * delete its old version, and one for the new version. */
     enum { SUBS_PER_STEP_MAX = 2 * IMPORT_ITEMS_MAX };
     return sm->import.subs_used + SUBS_PER_STEP_MAX >= FIRST_SUB ? ERR_TOO_LARGE : OK;
 }

@@ -38,8 +38,9 @@ const struct member_info *statemachine_member(const struct statemachine *sm, raf
     return i < sm->n_members && sm->members[i].id == id ? &sm->members[i].info : NULL;
 }
 
-/* Adds or replaces the announcement of member `id` in memory.  Returns false if the member is new
- * and sm->members is full. */
+/* Stores `command`, in which member `id` announces its name and addresses, in sm->members.  It
+ * replaces any earlier announcement of that member.  Returns false if the member is new and
+ * sm->members is full. */
 static bool remember(struct statemachine *sm, raft_id id, struct slice command)
 {
     uint32_t i = member_index(sm, id);

@@ -11,8 +11,9 @@ struct statemachine;
 
 MUST_CHECK enum err members_load(struct statemachine *sm);
 void members_fini(struct statemachine *sm);
-/* Stores `command`, an encoded COMMAND_ANNOUNCE whose decoded content is `member`.  Returns
- * ERR_TOO_LARGE if MEMBERS_MAX other members are stored already. */
+/* Stores a member's announcement of its name and addresses.  `command` is the encoded
+ * COMMAND_ANNOUNCE, and `member` is its decoded content.  Returns ERR_TOO_LARGE if MEMBERS_MAX
+ * other members are stored already. */
 enum err members_announce(struct statemachine *sm, const struct member_info *member,
                           struct slice command);
 void members_forget(struct statemachine *sm, raft_id id);

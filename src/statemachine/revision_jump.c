@@ -1,17 +1,18 @@
 /* revision_jump.c - chooses the revision at which a restored or recovered cluster continues.
  *
- * The old cluster may have gone on after its state was saved, and clients still hold those later
- * revisions in watches, caches and fencing tokens.  The new cluster must not issue them again.  The
- * state does not say how far the old cluster got, but the time gives an upper bound.
+ * The old cluster may have kept running after its state was saved.  Clients then still hold its
+ * later revisions in watches, caches and fencing tokens, and the new cluster must not issue those
+ * revisions again.  The saved state does not say how far the old cluster got, but the current time
+ * gives an upper bound.
  *
- * So the new cluster's revision jumps to the value of a *revision clock*, which counts 100,000
- * revisions a second since 2026.  No cluster writes that fast.  Each restore therefore lands above
+ * So the new cluster's revision jumps to the value of a *revision clock*, which has advanced by
+ * 100,000 a second since 2026.  No cluster writes that fast.  Each restore therefore lands above
  * all revisions issued before, whichever backup it uses.  Adding a fixed number such as 10^9 would
  * not work: restoring the same backup twice would give the same revision twice.
  *
  * The time comes from a log entry, so all nodes compute the same revision.  After `holdfast
- * restore`, a row of TABLE_META makes the first applied entry jump.  After `holdfast recover`, the
- * entry is a COMMAND_JUMP. */
+ * restore`, a row in TABLE_META requests the jump, which happens when the first entry is applied.
+ * After `holdfast recover`, a COMMAND_JUMP entry performs the jump. */
 #include "revision_jump.h"
 
 #include "idempotency.h"
@@ -35,8 +36,9 @@ static const char AWAITED_ROW[] = "awaits_jump";
 
 /* ---- choosing the new revision */
 
-/* Converts a wall-clock time to a revision that no cluster can have reached by that time.  The time
- * is capped so that the product cannot overflow; a capped result is above JUMP_REVISION_MAX. */
+/* Converts a wall-clock time to a revision so high that no cluster can have reached it by that
+ * time.  The time is capped to keep the multiplication from overflowing.  If the cap applies, the
+ * result is above JUMP_REVISION_MAX. */
 static uint64_t revision_clock(uint64_t time_ms)
 {
     return REVISIONS_PER_MS * min_u64(excess(time_ms, EPOCH_MS), JUMP_REVISION_MAX);
@@ -44,8 +46,9 @@ static uint64_t revision_clock(uint64_t time_ms)
 
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 {
-    /* The old revision may be higher than the one that its time implies, for example after an
-     * earlier restore with --min-revision.  The new revision keeps that lead. */
+    /* The old cluster's last revision may be ahead of revision_clock for its time, for example
+     * after an earlier restore with --min-revision.  The new revision stays ahead of revision_clock
+     * by the same amount. */
     uint64_t then = revision_clock(jump->latest.time_ms);
     uint64_t lead = excess(jump->latest.revision, then);
     uint64_t target = revision_clock(jump->now_ms) + lead + 1;
@@ -69,7 +72,8 @@ void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms
     enum jump_fault fault;
     mvcc_jump(&sm->mvcc, jump_target(&jump, &fault), time_ms);
     tables_put_text(&sm->mvcc.tables, AWAITED_ROW, NO_ROW);
-    /* The old limit on writes was based on the free disk space of the old cluster's members. */
+    /* Clear the limit on how much may be written.  It was computed from the free disk space of the
+     * cluster from before the restore or recovery. */
     sm->charge_limit = CHARGE_LIMIT_UNSET;
     /* The old cluster may have answered keepalives after this state was saved, so every lease gets
      * its full time to live again. */
@@ -120,9 +124,9 @@ enum err statemachine_restore(struct statemachine *sm, const struct restore_poin
     *done = err == OK && mvcc->unfinished_changes == 0 && mvcc->revision == point->revision;
     if (!*done)
         return err;
-    /* The rollback has restored old data, but clients have seen the revision numbers that it
-     * removed. So set the revision back to the highest one, from which the later jump is
-     * computed. */
+    /* The data is now rolled back to `point->revision`.  But clients have already seen the later
+     * revision numbers, so those must not be reused.  Raise the revision counter to its value from
+     * before the rollback.  The later COMMAND_JUMP computes its target from that value. */
     if (point->revision < point->latest.revision) {
         idempotency_drop_after(sm, point->revision);
         mvcc_jump(mvcc, point->latest.revision, point->latest.time_ms);

@@ -10,8 +10,8 @@
 struct statemachine;
 
 MUST_CHECK enum err jump_load(struct statemachine *sm);
-/* Raises the revision to the one that jump_target computes for `time_ms`, and compacts all earlier
- * history.  No revision may be partly applied. */
+/* Raises the store's revision to the value that jump_target computes for `time_ms`, and compacts
+ * all earlier history.  Must not be called while a revision is partly applied. */
 void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms);
 
 #endif

@@ -44,9 +44,10 @@ static const char *const divergence_names[] = {
     [DIVERGENCE_UNDECIDED] = "undecided ", [DIVERGENCE_CONFIRMED] = "differs "
 };
 
-/* The rows "keys" and "digest" describe the state at the applied index.  A flush in the middle of
- * an entry also stores part of that entry's changes.  It then adds three rows named
- * "unfinished_...", which describe what the tables really contain. */
+/* The rows "keys" and "digest" hold the key count and the checksum of the state at the applied
+ * index.  If a flush happens while an entry is partly applied, the tables also contain some of that
+ * entry's changes.  The flush then adds three rows named "unfinished_...", which describe what the
+ * tables really contain. */
 static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
 /* This row is absent until a client has reported a verified backup. */
@@ -85,9 +86,9 @@ static uint64_t *number_at(struct statemachine *sm, unsigned i)
     return (void *)((char *)sm + NUMBERS[i].offset);
 }
 
-/* Reads the digest in the meta row `name`, and recovers from it the sum of the rows' checksums.  A
- * digest is that sum plus a term for the revision, the compaction revision and the number of
- * `keys`, so the function subtracts this term. */
+/* Reads the digest in the meta row `name`, and sets *sum to the sum of row checksums that it
+ * contains.  The function gets that sum by subtracting the rest of the digest, which depends on the
+ * revision, the compaction revision and the number of `keys`. */
 static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys, uint64_t *sum)
 {
     enum err err = tables_get_id(&sm->mvcc.tables, name, sum);
@@ -95,8 +96,9 @@ static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys
     return err;
 }
 
-/* Loads the counters of a partly applied entry, if the last flush happened in the middle of one.
- * The next statemachine_apply_part rolls that part back. */
+/* The last flush may have happened while a log entry was only partly applied.  If so, this loads
+ * the counters that were saved at that point.  The next call of statemachine_apply_part rolls the
+ * entry's changes back. */
 static enum err load_unfinished(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -247,10 +249,10 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
         err = loaders[i](sm);
     sm->durable_charges = charges_now(sm);
     tables_end_read(&sm->mvcc.tables);
-    /* Compute the checksum of the counters from what was loaded, except in two cases where only the
-     * stored checksum is right.  After a flush in the middle of an entry, the counters include part
-     * of that entry.  After a restore, the configuration that the checksum covers has been
-     * removed. */
+    /* Recompute `meta_digest` from the loaded counters and configuration.  Keep the stored value in
+     * two cases, where recomputing would be wrong.  After a flush in the middle of an entry, the
+     * counters include only part of that entry.  After a restore from a backup, the configuration
+     * has been removed. */
     bool is_restored = sm->configuration_index == 0 && sm->applied != 0;
     if (sm->mvcc.unfinished_changes == 0 && !is_restored)
         sm->meta_digest = meta_digest_of(sm);
@@ -336,9 +338,10 @@ uint64_t statemachine_swept(const struct statemachine *sm)
     return sm->mvcc.swept;
 }
 
-/* With nothing buffered and no flush in progress, the store has every delete of a compacted
- * version.  `durable_swept` can still lag then, because a pass that found nothing to delete causes
- * no flush. */
+/* If no changes are buffered and no flush is running, all deletions of compacted versions are on
+ * disk, so `mvcc.swept` is durable.  `durable_swept` may be too low in that case: only a flush
+ * updates it, and a sweep (a pass over the compacted versions) that deletes nothing causes no
+ * flush. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm)
 {
     bool is_all_flushed = sm->mvcc.tables.open.n == 0 && !sm->is_flushing;
@@ -368,9 +371,9 @@ bool statemachine_unsaved(const struct statemachine *sm)
 
 bool statemachine_urgent(const struct statemachine *sm)
 {
-    /* Stepping over deleted keys in the write buffer does not count toward a transaction's read
-     * limit. A flush removes those keys, so ask for one long before their cost approaches that
-     * limit. */
+    /* Reads waste time on skipping deleted keys in the write buffer, and that time does not count
+     * toward a transaction's read limit (PROGRAM_READ_MAX).  A flush removes the deleted keys, so
+     * ask for a flush long before the wasted time reaches that limit. */
     enum { WASTED_WORK_MAX = PROGRAM_READ_MAX / 10 };
     return sm->divergence_unsaved || sm->urgent || sm->mvcc.wasted_work > WASTED_WORK_MAX;
 }
@@ -424,12 +427,12 @@ struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied
 void statemachine_flushed(struct statemachine *sm, struct state_job *job)
 {
     ASSERT(sm->is_flushing && job == &sm->job);
-    /* A read transaction that began before the flush would not see the rows that are freed
-     * below. */
+    /* No read transaction may be open.  One that began before the flush would not see the flushed
+     * rows in the store, and their copies in the write buffer are freed below. */
     ASSERT(!sm->mvcc.tables.store_reading);
     buffer_clear(&sm->mvcc.tables.sealed);
-    /* The cached runs of deleted keys are of little use now that the flush has removed those
-     * keys. */
+    /* Drop the cache of key ranges in which all keys are deleted.  It helped scans to skip those
+     * keys, but the flush has now removed them from the store. */
     tables_forget_gaps(&sm->mvcc.tables);
     free(sm->job.changes);
     sm->job.changes = NULL;

@@ -34,17 +34,18 @@
 
 #include <endian.h>
 
-/* The most bytes that the gets and lists of an ordinary log entry may return.  Beyond that, a get
- * returns only the revision at which the requesting node reads the value itself.  If the request
- * does not allow that, the leader must propose the entry again, marked as EXPENSIVE_RESULTS. */
+/* The gets and lists of an ordinary log entry may return at most this many bytes.  A get that would
+ * exceed the limit returns only a revision, and the node that received the request then reads the
+ * value at that revision.  If the request does not allow such a deferred read, the leader must
+ * propose the entry again, marked as EXPENSIVE_RESULTS. */
 enum { INLINE_BYTES_MAX = 64 * 1024 };
 
-/* An encoded command result has one header, and one more for each operation.  No header exceeds
- * this size. */
+/* An encoded command result has one header for the command, and one header for each operation.  No
+ * header is larger than this. */
 enum { RESULT_HEAD_BYTES = 64 };
 
-/* The estimated processor time to change one lease, token or stored result, in units of about
- * 50 ns.  It covers two searches: for the row, and for its copy in memory. */
+/* The estimated processor time to change one lease, token or stored result, in units of about 50
+ * ns.  It covers two lookups: one for the stored row, and one for its copy in memory. */
 enum { WORK_RECORD = 2 * WORK_LOOKUP };
 
 struct member {
@@ -59,12 +60,14 @@ struct import_state {
     uint64_t session;
     /* The cluster id of the etcd cluster that is being copied. */
     uint64_t source;
-    /* The sum of import_digest over all keys.  The import tool compares it with etcd's keys. */
+    /* The sum of import_digest over all keys.  The import tool compares it with the same sum over
+     * etcd's keys. */
     uint64_t digest;
     /* The last revision that was copied from etcd without its history of changes. */
     uint64_t loaded_revision;
-    /* Each copied change needs a unique number within its revision (kv_position.sub).  This counts
-     * the numbers that all imports so far have used. */
+    /* Each change that is copied from etcd needs a number that is unique within its revision
+     * (kv_position.sub).  This field counts how many such numbers have been used, over all
+     * imports. */
     uint64_t subs_used;
     bool is_exact; /* True if the keys equal those that etcd had at the state's current revision. */
 };
@@ -92,12 +95,14 @@ struct statemachine {
     uint32_t n_removed;
     raft_id removed[REMOVED_MAX]; /* The ids of removed members, in order of removal. */
     bool awaits_jump;
-    /* While `awaits_jump` is set after a restore, this is the least revision at which the cluster
-     * may continue (--min-revision), or 0. */
+    /* A restored cluster first jumps to a revision above those of the old cluster.  While that jump
+     * is pending (`awaits_jump`), this is the lowest revision that it may jump to (--min-revision),
+     * or 0. */
     uint64_t jump_min_revision;
     uint64_t last_backup_ms;
-    /* The node's security settings as bits of enum recorded_protection: the current ones, and those
-     * that were last written to the store. */
+    /* The node's security settings, as bits of enum recorded_protection.  `protections` holds the
+     * current settings, and `stored_protections` the settings that were last written to the
+     * store. */
     uint64_t protections, stored_protections;
     struct import_state import;
     uint64_t charge_limit, quota;
@@ -110,10 +115,12 @@ struct statemachine {
     bool is_flushing;          /* True while the store writes a batch of changes to the disk. */
     raft_index sealed_applied; /* The applied index that the flush in progress makes durable. */
     raft_index durable;
-    /* The revision up to which compacted versions are deleted (mvcc.swept), as recorded by the
-     * flush in progress and by the last completed flush. */
+    /* The revision up to which compacted versions have been deleted (mvcc.swept).  `sealed_swept`
+     * is the value that the flush in progress is writing, and `durable_swept` is the value that the
+     * last completed flush wrote. */
     uint64_t sealed_swept, durable_swept;
-    /* The disk space accounted to writes, as recorded by the flush in progress and by the last
+    /* Upper bounds on the disk space that writes have used (struct charges).  `sealed_charges` has
+     * the values that the flush in progress stores, and `durable_charges` those of the last
      * completed flush. */
     struct charges sealed_charges, durable_charges;
     struct state_job job;
@@ -139,12 +146,12 @@ struct statemachine {
     /* The command's idempotency key, which points into the entry. */
     struct idempotency idempotency;
     uint64_t idempotency_owner;
-    /* If the entry is a retry, this reference keeps alive the stored result that `results` points
-     * into.  Otherwise it is NULL. */
+    /* If the entry retries a command that was already applied, `results` points into that command's
+     * stored result, and this reference keeps the stored result alive.  Otherwise it is NULL. */
     struct blob *replayed;
     struct kv_op ops[PROGRAM_OPS_MAX];
-    /* Holds the result of a retry, and of any command other than a transaction.  A transaction
-     * keeps its results in `run`. */
+    /* Holds the results of the entry if it is a retried write, or a command other than a
+     * transaction.  A transaction that is actually executed keeps its results in `run`. */
     struct kv_result results[PROGRAM_OPS_MAX];
 };
 
@@ -153,8 +160,9 @@ static inline bool is_store_error(enum err err)
     return err == ERR_CORRUPT || err == ERR_IO;
 }
 
-/* Returns a checksum of the replicated fields that are not rows of a replicated table.  It becomes
- * part of the digest, by which nodes compare their states.  Add any new replicated field here. */
+/* Returns a checksum of the replicated state that is kept in fields of `sm` instead of in tables.
+ * The checksum becomes part of the digest, by which nodes compare their states.  Add any new
+ * replicated field here. */
 static inline uint64_t meta_digest_of(const struct statemachine *sm)
 {
     const struct mvcc *mvcc = &sm->mvcc;

@@ -29,19 +29,20 @@ struct check {
     struct statemachine *sm;
     enum state_table table;
     uint64_t sum, keys, data_bytes, prepaid;
-    /* The total size of the changes so far.  Each change stores this total as its `offset`, so a
-     * mismatch shows that a change is missing. */
+    /* The total size of the changes to keys, up to the current row.  Each change records the size
+     * of all earlier changes as its own `offset`, so a mismatch shows that a change is missing. */
     uint64_t offset;
     uint64_t time_ms; /* The time of the previous change.  The next change must not be older. */
-    /* The checksums of all changes, minus the checksums of the changes that links and index rows
-     * point to.  The result is 0 if exactly one link points to each change. */
+    /* Each change should be pointed to exactly once: by the next change of its key, or by the key's
+     * index row.  This sum adds the checksum of every change, and subtracts the checksum of every
+     * pointer's target, so it must end at 0. */
     uint64_t links;
-    /* The checksums of the rows that TABLE_VERSIONS should have, minus those of the rows that it
-     * has. */
+    /* The sum of the checksums of the rows that TABLE_VERSIONS should have, minus the sum for the
+     * rows that it really has.  It ends at 0 if the table is correct. */
     uint64_t shortcuts;
     uint64_t leased_keys;
-    /* The checksums of the rows that TABLE_LEASE_KEYS should have, minus those of the rows that it
-     * has. */
+    /* The sum of the checksums of the rows that TABLE_LEASE_KEYS should have, minus the same sum
+     * for the rows that it does have. */
     uint64_t bindings;
 };
 
@@ -73,9 +74,12 @@ static bool expect_binding(struct check *check, uint64_t lease, struct slice key
     return lease == check->sm->mvcc.ending_lease || statemachine_lease(check->sm, lease) != NULL;
 }
 
-/* Returns what the change of `key` at position `at` contributes to check->links.  A delete at or
- * before mvcc.horizon contributes 0.  Compaction may have removed such a delete while a later
- * change still links to it, which is harmless because no read follows that link. */
+/* Returns the checksum that the change of `key` at position `at` contributes to the sum
+ * check->links.
+ *
+ * A delete at or before mvcc.horizon, the revision up to which compaction removes old changes,
+ * contributes 0.  Such a delete may be gone although a later change still links to it.  That is
+ * harmless, because no read follows the link. */
 static uint64_t target_checksum(const struct check *check, struct slice key, struct kv_position at,
                                 bool is_put)
 {
@@ -145,9 +149,10 @@ static enum err check_shortcut(void *arg, struct slice key, struct slice row)
     return OK;
 }
 
-/* Adds `change` to check->links, and subtracts the previous change that it links to.  If `change`
- * is at or before mvcc.horizon, compaction may have deleted the previous change and left the link.
- * Such a link is subtracted only if its target still exists. */
+/* Adds the checksum of `change` to check->links, and subtracts the checksum of the previous change
+ * that it links to.  Compaction deletes old changes up to the revision mvcc.horizon.  So if
+ * `change` is at or before that revision, the previous change may be gone, and is subtracted only
+ * if it still exists. */
 static enum err check_link(struct check *check, const struct change_row *change)
 {
     unsigned char buf[VERSION_KEY_MAX];
@@ -169,9 +174,9 @@ static enum err check_link(struct check *check, const struct change_row *change)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-/* Checks one row of TABLE_REVISIONS.  Each change records the total size of all earlier changes as
- * its `offset`.  So after the compaction revision, a gap in the offsets reveals a missing
- * change. */
+/* Checks one row of TABLE_REVISIONS.  The `offset` of each change is the total size of all earlier
+ * changes.  So in the history that is not compacted yet, a gap in the offsets means that a change
+ * is missing. */
 static enum err check_change(void *arg, struct slice key, struct slice row)
 {
     struct check *check = arg;

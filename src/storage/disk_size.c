@@ -69,11 +69,13 @@ static uint64_t read_number(int directory, const char *name)
     return size > 0 ? strtoull(text, NULL, 10) : 0;
 }
 
-/* Replaces *size by one limit of a btrfs quota, if that limit is set and leaves less space free.
+/* Reads one limit of a btrfs quota group.  If that limit is set and leaves less free space than
+ * *size shows, replaces *size by the quota's figures.
  *
  * btrfs adds new blocks to the quota's usage only at its next commit.  Until then it counts them in
- * the file `rsv_data`, so this function adds that figure.  It ignores the reservations for
- * metadata: they are far above the real need, and btrfs releases them before it refuses a write. */
+ * the file `rsv_data`, so this function adds that figure to the usage.  Reservations for metadata
+ * are ignored: they are far above the real need, and btrfs releases them before it refuses a
+ * write. */
 static void apply_limit(int qgroup, const char *limit_name, const char *usage_name,
                         struct disk_size *size)
 {
@@ -104,7 +106,8 @@ struct disk_size disk_size_of(int fd)
 struct disk_size disk_size_at(const char *path)
 {
     int fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    /* statvfs still works, because it needs neither a descriptor nor read permission. */
+    /* If the directory cannot be opened, fall back to statvfs, which needs neither a descriptor nor
+     * read permission. */
     if (fd < 0) {
         struct statvfs disk;
         return from_statvfs(statvfs(path, &disk), &disk);

@@ -9,8 +9,8 @@ struct disk_size {
     /* If the sizes are unknown, or the file system has no limit (like ramfs), `total_bytes` is 0
      * and `free_bytes` is UINT64_MAX. */
     uint64_t total_bytes, free_bytes;
-    /* True if the sizes are those of a quota, because the quota leaves less free than the file
-     * system has. */
+    /* True if the sizes describe a quota instead of the file system.  The quota is used when it
+     * leaves less free space than the file system has. */
     bool is_quota;
 };
 

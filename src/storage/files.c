@@ -124,8 +124,8 @@ void files_remove_directory(int *code, const char *path, const char *name)
     remove_one(code, path, name, true);
 }
 
-/* This function removes only files whose names it knows.  So another program's file is never
- * deleted, and makes the rmdir fail. */
+/* This function removes only files whose names it knows, so it never deletes another program's
+ * file.  If such a file exists, the rmdir fails. */
 void files_remove_environment(int *code, const char *path, const char *name)
 {
     static const char *const known[] = { "data.mdb", "lock.mdb",  "info",
@@ -191,8 +191,8 @@ uint64_t files_own_bytes(const char *file)
     return excess(all, shared);
 }
 
-/* Returns true if the disk has at least twice `file_size` free.  Then a replacement for the file
- * would fit with space to spare, so nothing has to wait for the file's blocks. */
+/* Returns true if the disk has at least twice `file_size` free.  A replacement for the file would
+ * then fit with space to spare, so there is no hurry to free the file's blocks. */
 static bool is_space_ample(int fd, off_t file_size)
 {
     return disk_size_of(fd).free_bytes >= 2 * (uint64_t)file_size;
@@ -210,10 +210,10 @@ static void *free_in_steps(void *arg)
     return NULL;
 }
 
-/* Returns true if no other descriptor or mapping of the file exists, in any process.  Only then
- * does the kernel grant a write lease.  If another process opens the file during the lease, the
- * kernel sends us a signal.  The default, SIGIO, would kill this process, so we choose SIGURG,
- * which is ignored. */
+/* Returns true if no other descriptor or mapping of the file exists, in any process.  The test is
+ * to take a write lease (F_SETLEASE), which the kernel grants only in that case.  If another
+ * process opens the file during the lease, the kernel sends us a signal.  The default, SIGIO, would
+ * kill this process, so we choose SIGURG, which is ignored. */
 static bool is_only_user(int fd)
 {
     return fcntl(fd, F_SETSIG, SIGURG) == 0 && fcntl(fd, F_SETLEASE, F_WRLCK) == 0 &&

@@ -38,12 +38,12 @@ void files_remove_directory(int *code, const char *path, const char *name);
  * directory. */
 void files_remove_environment(int *code, const char *path, const char *name);
 
-/* Closes `fd`, whose file may have been removed.  Freeing gigabytes at once would stall every fsync
- * on the file system for seconds.  So a background thread truncates a large removed file in steps,
- * unless the disk needs the space now. */
+/* Closes `fd`, whose file may have been unlinked.  Closing a large unlinked file frees gigabytes at
+ * once, which would stall every fsync on the file system for seconds.  So a background thread
+ * truncates such a file in steps, unless the disk space is needed now. */
 void files_close_paced(int fd);
-/* Makes files_close_paced free its files at once, and waits for that.  Call this before reporting a
- * lack of space. */
+/* Makes the background thread of files_close_paced free all pending files without further pauses,
+ * and waits until it is done.  Call this before reporting a lack of disk space. */
 void files_free_now(void);
 
 /* Frees the blocks that fallocate has reserved beyond the end of the file.  No other thread or
@@ -52,12 +52,13 @@ void files_free_beyond_length(int fd);
 
 /* Says where the beginning of a file lies on the disk. */
 struct file_place {
-    /* A number that changes when the blocks move on the disk.  It is 0 if their place is
-     * unknown. */
+    /* A number that identifies the blocks' location on the disk, and changes when they move.  It is
+     * 0 if the location is unknown. */
     uint64_t id;
     bool is_shared; /* True if a reflink copy or a file system snapshot shares the blocks. */
 };
-/* Locates the first `size` bytes of the file, which must lie in at most two extents. */
+/* Returns where on the disk the first `size` bytes of the file lie.  They must lie in at most two
+ * extents. */
 struct file_place files_locate(int fd, uint64_t size);
 
 /* Returns how many bytes removing the file would free.  That excludes the blocks that it shares

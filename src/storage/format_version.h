@@ -8,8 +8,9 @@
     "use the version of the program that wrote it, or a later one; this shows what a program " \
     "reads: holdfast version"
 
-/* Returns true if this program can read a file whose `meta` row `format` has the text `format`.
- * `expected` is LOG_FORMAT or STATE_FORMAT, and says which kind of file it must be. */
+/* Returns true if this program can read a file of the given `format`, which is the text of the row
+ * "format" in the file's `meta` table.  `expected` is LOG_FORMAT or STATE_FORMAT, and says which
+ * kind of file it must be. */
 bool format_is_readable(const char *expected, const char *format);
 /* Checks the `meta` rows `format` and `cluster_version` of the file `path`.  Pass "" for an absent
  * row.  Returns ERR_FOREIGN, with advice in `message`, if this program cannot read the format or

@@ -1,5 +1,6 @@
-/* meta_rows.c - encodes a node's identity, its term and vote, and the log's base as text rows of
- * `meta`, so that mdb_dump shows them readably. */
+/* meta_rows.c - encodes rows of the `meta` table: a node's identity, its term and vote, and the
+ * index and term of the last compacted log entry.  The rows are text, so that they are readable in
+ * mdb_dump. */
 #include "meta_rows.h"
 
 #include <holdfast/formats.h>

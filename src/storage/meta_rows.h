@@ -8,16 +8,17 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 
-/* This row of the log exists only after a restore or a recovery, and says which of the two
- * happened.  The cluster id then cannot be derived from the list of the first members. */
+/* This row of the log's `meta` table exists only after a restore or a recovery, and says which of
+ * the two happened.  If the row exists, the cluster id cannot be derived from the list of the
+ * initial members. */
 #define META_ORIGIN "origin"
 /* After a recovery, the row `origin` reads "recovered at <index> from cluster <id>". */
 #define META_RECOVERED_AT "recovered at "
 #define META_RECOVERED_FROM " from cluster "
 
-/* This row exists only after a restore or a recovery, and names the first cluster from which the
- * data descends.  In the log, it has that cluster's id and the time of the restore or recovery.
- * The state has the id too, so that backups include it. */
+/* This `meta` row exists only after a restore or a recovery.  It holds the id of the original
+ * cluster that the data came from.  The log's copy of the row also has the time of the restore or
+ * recovery.  The state has a copy with the id, so that backups include it. */
 #define META_LINEAGE "lineage"
 
 /* This row exists only in the log of a witness, a member that votes but stores no data. */
@@ -38,13 +39,15 @@ void meta_put_text(struct meta_put *row, const char *key, const char *text);
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS]);
 /* Builds the row `cluster`, with the id as 16 hexadecimal digits. */
 void meta_of_cluster(uint64_t cluster, struct meta_put *row);
-/* Builds the state's row `lineage`, with `lineage.origin` as 16 hexadecimal digits. */
+/* Builds the row `lineage` of the state store.  It holds `lineage.origin`, the id of the original
+ * cluster, as 16 hexadecimal digits. */
 void meta_of_origin(struct lineage lineage, struct meta_put *row);
 /* Builds the rows `term`, in decimal, and `vote`, as 16 hexadecimal digits.  A `vote` of 0 means
  * that the node has not voted in this term. */
 void meta_of_vote(raft_term term, raft_id vote, struct meta_put rows[VOTE_ROWS]);
 
-/* Builds the rows `base_index` and `base_term`, which name the last compacted entry in decimal. */
+/* Builds the rows `base_index` and `base_term`.  They hold the index and the term of the last
+ * compacted log entry, as decimal text. */
 void meta_of_base(raft_index base, raft_term base_term, struct meta_put rows[BASE_ROWS]);
 
 void meta_incarnation_text(const unsigned char in[INCARNATION_SIZE], char out[INCARNATION_TEXT]);

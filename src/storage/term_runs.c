@@ -1,5 +1,6 @@
-/* term_runs.c - finds where each term begins by binary search.  Terms never decrease along a log,
- * so two entries of one term have only that term between them. */
+/* term_runs.c - finds the log index at which each term begins, by binary search.  That works
+ * because terms never decrease along a log: if two entries have the same term, so do all entries
+ * between them. */
 #include "term_runs.h"
 
 #include <holdfast/blob.h>

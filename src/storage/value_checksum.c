@@ -1,5 +1,6 @@
-/* value_checksum.c - adds and verifies the checksums of stored values.  A checksum also covers the
- * table and the key, so a misplaced value is detected like a changed one. */
+/* value_checksum.c - adds and verifies the checksums of stored values.  A checksum covers the table
+ * and the key as well as the value, so a value that turns up under the wrong key counts as
+ * damaged. */
 #include "value_checksum.h"
 
 #include <holdfast/checksum.h>

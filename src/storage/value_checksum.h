@@ -7,8 +7,8 @@
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
-/* People read the `meta` table with mdb_dump, so there the checksum is text: " #" and 16
- * hexadecimal digits. */
+/* A checksum is normally 8 binary bytes.  In the `meta` table it is text, " #" and 16 hexadecimal
+ * digits, because people read that table with mdb_dump. */
 enum { VALUE_CHECKSUM_SIZE = 8, META_CHECKSUM_SIZE = 18 };
 
 /* Returns the size of the checksum that follows each value in `table`. */

@@ -115,8 +115,8 @@ void writer_close(struct writer *writer, struct job_list *left)
     writer_free(writer);
 }
 
-/* The pointer to the cancellation flag is thread-local, so that a scan need not pass it through
- * every call. */
+/* The flag that cancels this thread's long scans of the state.  The pointer is thread-local, so
+ * that a scan need not pass it through every call. */
 
 static _Thread_local const atomic_bool *cancelled;
 

@@ -24,8 +24,8 @@ typedef void writer_idle_fn(void *arg);
 struct writer *writer_new(const char *name, writer_work_fn *work, writer_idle_fn *idle, void *arg,
                           const struct storage_options *wake);
 void writer_submit(struct writer *writer, struct job_link *job);
-/* Makes the thread run its `idle` function before it next works on a job, and then wake the event
- * loop. */
+/* Asks the writer thread to run its `idle` callback before its next job.  The thread wakes the
+ * event loop after the callback. */
 void writer_request_idle(struct writer *writer);
 /* Moves the finished jobs to `done`, oldest first. */
 void writer_drain(struct writer *writer, struct job_list *done);
@@ -39,8 +39,8 @@ void writer_close(struct writer *writer, struct job_list *left);
  * the thread. */
 void cancel_on(const atomic_bool *flag);
 
-/* Returns true if the flag that this thread passed to cancel_on is set.  A scan that has failed
- * then does not prove any damage. */
+/* Returns true if the flag that this thread passed to cancel_on is set.  In that case, a failed
+ * scan does not mean that the data is damaged. */
 bool is_cancelled(void);
 
 #endif

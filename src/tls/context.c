@@ -1,10 +1,9 @@
-/* context.c - the OpenSSL settings that certificates and cluster keys share: protocol versions,
- * ciphers and ALPN.
+/* context.c - the OpenSSL settings that apply both to TLS with certificates and to TLS with cluster
+ * keys: protocol versions, ciphers and ALPN.
  *
- * A new context starts with the system's policy from openssl.cnf, and OpenSSL's setters would
- * replace that policy.  So this file only narrows what the system allows.  It raises the lowest
- * version, and it vetoes single ciphers and key exchange groups instead of setting lists of
- * them. */
+ * A new context starts with the system's policy from openssl.cnf.  Setting our own lists of ciphers
+ * or key exchange groups would replace that policy.  So this file only narrows the policy: it
+ * raises the minimum version, and rejects individual ciphers and groups. */
 #include "context.h"
 
 #include <holdfast/values.h>

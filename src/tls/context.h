@@ -1,5 +1,5 @@
-/* context.h - creates OpenSSL contexts with the settings that certificates and cluster keys share.
- */
+/* context.h - creates OpenSSL contexts with the settings that are common to both kinds of
+ * authentication: certificates and cluster keys (pre-shared keys). */
 #ifndef TLS_CONTEXT_H
 #define TLS_CONTEXT_H
 
@@ -11,12 +11,12 @@
  * returns false. */
 bool tls_reject(char *why, const char *begin, const char *path);
 
-/* Creates a server or client context with the settings that certificates and cluster keys share.  A
- * context for a client port also offers HTTP/2, and may accept TLS 1.2.  On failure, returns NULL
- * with the reason in `why`. */
+/* Creates a server or client context with the settings that apply whether it uses certificates or a
+ * cluster key.  A context for a client port also offers HTTP/2, and may accept TLS 1.2.  On
+ * failure, returns NULL with the reason in `why`. */
 SSL_CTX *context_new(const struct tls_files *files, bool server, char *why);
 
-/* The path of a file that is not configured is NULL or empty. */
+/* Returns true if a file is configured, that is, if `path` is neither NULL nor empty. */
 static inline bool path_is_set(const char *path)
 {
     return path != NULL && path[0] != '\0';

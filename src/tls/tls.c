@@ -86,8 +86,8 @@ static char *copy_path(const char *path)
     return path_is_set(path) ? memory_strdup(path) : NULL;
 }
 
-/* Checks that no file is missing which the other settings need.  Returns false with the reason in
- * `why`. */
+/* Checks that the settings name every file that they need, such as the key for a certificate.
+ * Otherwise returns false with the reason in `why`. */
 static bool check_files(const struct tls_files *files, char *why)
 {
     if (path_is_set(files->cluster_key))

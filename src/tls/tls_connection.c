@@ -1,9 +1,9 @@
 /* tls_connection.c - creates TLS connections as bufferevents, and reads, writes and inspects them.
  *
- * libevent's bufferevents for OpenSSL have two gaps.  Each piece of output becomes a record and a
- * system call of its own, and a connection closes without sending close_notify.  tls_write_now and
- * tls_close_notify fill these gaps.  Never set a read watermark on these bufferevents: libevent
- * would overlook input that OpenSSL has already buffered, and the connection would hang.
+ * libevent's OpenSSL bufferevents have two shortcomings.  They use a separate TLS record and system
+ * call for each piece of output, which tls_write_now avoids.  They also close without sending
+ * close_notify, so tls_close_notify sends it.  Never set a read watermark on these bufferevents:
+ * libevent would overlook input that OpenSSL has already buffered, and the connection would hang.
  *
  * On accepted connections, libevent only writes.  If libevent also read, it would run an expensive
  * handshake whenever bytes arrive, and could report the end of the input before the last bytes.  So
@@ -26,12 +26,12 @@
 #include <string.h>
 
 enum {
-    /* tls_write_now copies the output into one piece, so it handles at most this many bytes.
-     * libevent writes larger output. */
+    /* The most bytes that tls_write_now handles, because it must copy them into one contiguous
+     * buffer.  Larger output is left to libevent. */
     WRITE_MAX = 64 * 1024,
-    /* One call of tls_read may read the socket this often; each record takes two reads.  OpenSSL
-     * keeps reading for as long as records without application data arrive, such as a hello that is
-     * cut into single bytes.  Without this limit, a fast sender could occupy the thread
+    /* The most socket reads in one call of tls_read.  Each TLS record takes two reads.  OpenSSL
+     * keeps reading as long as the records that arrive have no application data, as with a hello
+     * that is cut into single bytes.  Without this limit, a fast sender could occupy the thread
      * indefinitely. */
     SOCKET_READS_MAX = 32,
 };
@@ -62,8 +62,9 @@ struct bufferevent *tls_accept(struct tls *tls, struct event_base *base)
 {
     SSL *ssl = new_connection(tls, true);
     SSL_set_accept_state(ssl);
-    /* Make SSL_read return after each record without application data.  A TLS key update costs the
-     * server as much as a request, so a client must not get many of them in one tls_read. */
+    /* Make SSL_read return after each record that has no application data, such as a TLS key
+     * update.  A key update costs the server as much as a request, so one call of tls_read must not
+     * process many of them. */
     SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY);
     /* Tell libevent that the connection is already open, so that libevent leaves the handshake to
      * tls_read. */
@@ -103,8 +104,8 @@ bool tls_is_open(struct bufferevent *bev)
     return ssl == NULL || SSL_is_init_finished(ssl);
 }
 
-/* Returns a new reference to the current server or client context, which a reload cannot free.  The
- * caller releases the reference with SSL_CTX_free. */
+/* Returns a new reference to the current server or client context, so that the context survives a
+ * reload of the certificates.  The caller releases the reference with SSL_CTX_free. */
 static SSL_CTX *take_context(struct tls *tls, bool server)
 {
     pthread_mutex_lock(&tls->lock);

@@ -26,8 +26,8 @@ struct tls {
     SSL_CTX *server, *client;
     _Atomic int64_t expires;
     atomic_uint generation;
-    /* `loaded` describes the files at the last attempt to load them, and `seen` at the last call of
-     * tls_reload.  Only tls_reload uses these fields. */
+    /* The metadata of the TLS files: `loaded` as of the last attempt to load them, and `seen` as of
+     * the last call of tls_reload.  Only tls_reload uses these fields. */
     struct stamps loaded, seen;
 };
 

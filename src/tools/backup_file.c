@@ -39,8 +39,8 @@ __attribute__((format(printf, 3, 4))) static enum err fail(struct backup_file *b
 
 /* ---- Verifying a backup */
 
-/* Raft indexes and terms end at 2^62.  A backup may have used only half of that range, so that the
- * restored cluster has room to continue. */
+/* Raft indexes and terms can go up to 2^62.  Those in a backup must stay in the lower half of that
+ * range, so that the restored cluster has room to continue. */
 #define INDEX_OR_TERM_MAX (UINT64_C(1) << 61)
 
 /* Returns true if `head` begins with the magic number of gzip, zstd, xz or bzip2. */
@@ -150,7 +150,8 @@ static enum err check_contents(struct backup_file *backup)
 }
 
 struct hashing {
-    /* A copy for the hashing thread, so that the two threads do not write to the same `message`. */
+    /* The hashing thread's own copy of the backup_file, so that it does not write to the same
+     * `message` buffer as the calling thread. */
     struct backup_file backup;
     enum err err;
 };
@@ -162,9 +163,9 @@ static void *run_hashing(void *arg)
     return NULL;
 }
 
-/* Verifies the contents and the SHA-256.  The two checks take about the same time, so they run in
- * parallel.  If both fail, the fault in the contents is reported, because its message says where
- * the damage is. */
+/* Verifies the backup's contents and its SHA-256.  The two checks take about equally long, so they
+ * run in parallel.  If both fail, reports the error of the contents check, because that error says
+ * where the damage is. */
 static enum err check_file(struct backup_file *backup)
 {
     struct hashing hashing = { *backup, OK };
@@ -235,8 +236,9 @@ static enum err take_position(void *arg, const struct stream_row *row)
 bool backup_file_read_position(const char *path, struct backup_position *out)
 {
     struct row_decoder decoder = { .take = take_position, .arg = out };
-    /* The length of the backup's rows is a multiple of this size.  So no read includes the SHA-256
-     * that may follow them, which the decoder would reject. */
+    /* The rows of a backup may be followed by a SHA-256, which the decoder would reject.  The total
+     * length of the rows is a multiple of this buffer's size, so a read of rows never includes the
+     * SHA-256. */
     unsigned char bytes[ROW_STREAM_ALIGNMENT];
     enum err err = OK;
     /* A state that was never written to has no `revision` row, and is at revision 1. */
@@ -276,8 +278,8 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
     enum err err = statemachine_resolve(backup->sm, when, clock_wall_ms(), &found);
     *revision = found.revision;
     const char *latest = MOMENT_TEXT(backup->latest);
-    /* --at names a time after the backup's last change.  The backup does not record whether the
-     * cluster had further changes by that time, so this is a warning and not an error. */
+    /* Warn if --at names a time after the backup's last change.  This is not an error, because the
+     * backup does not show whether the cluster made any further changes before that time. */
     if (err == OK && (when.kind == WHEN_TIME || when.kind == WHEN_AGE) &&
         found.revision == backup->latest.revision)
         fprintf(stderr,

@@ -1,5 +1,6 @@
-/* backup_rotation.c - decides which old backups `holdfast backup --keep` deletes.  Only backups
- * whose history the new backup continues may be deleted, and of those the newest are kept. */
+/* backup_rotation.c - decides which old backups `holdfast backup --keep` deletes.  An old backup
+ * may be deleted only if the new backup is a later state of the same history.  Among those old
+ * backups, the most recent ones are kept. */
 #include <holdfast/backup_rotation.h>
 
 #include <string.h>
@@ -11,9 +12,9 @@ enum backup_fate backup_rotation_compare(struct backup_position old, struct back
     return old.revision > newest.revision ? BACKUP_LATER_REVISION : BACKUP_EXPIRED;
 }
 
-/* Backups are named after their time.  If a name is later than that of the backup just made, the
- * clock was wrong when that file was written, or is wrong now.  The truly recent backups may then
- * sort before or after the new one, so `keep` applies to both groups separately. */
+/* A backup's name contains the time at which it was made.  If a name sorts after that of the backup
+ * just made, the clock was wrong then or is wrong now.  We cannot tell which, so `keep` applies
+ * separately to the backups that sort before the new one and to those that sort after it. */
 void backup_rotation_decide(const struct stored_backup *backups, size_t n,
                             const struct stored_backup *newest, uint64_t keep,
                             enum backup_fate *fates)

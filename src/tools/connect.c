@@ -20,7 +20,9 @@ enum { PATH_SIZE_MAX = 4096, TOKEN_FILE_MAX = 4096, KEY_FILE_MAX = 64 * 1024 };
 
 struct profile {
     struct connect connect;
-    char folder[PATH_SIZE_MAX]; /* The profile's directory, where its relative paths start. */
+    /* The directory that contains the profile.  Relative paths in the profile are resolved against
+     * it. */
+    char folder[PATH_SIZE_MAX];
 };
 
 static const struct flag profile_settings[] = {
@@ -112,8 +114,9 @@ static void fill_all(struct connect *connect, const struct connect *from)
     connect->insecure = connect->insecure || from->insecure;
 }
 
-/* Reads the token from the first line of the token file that is neither empty nor a comment.  So a
- * server's file of root tokens, which may have comments and several tokens, works here too. */
+/* Reads the token from the token file.  The token is the first line that is neither empty nor a
+ * comment.  So a server's file of root tokens, which may have comments and several tokens, also
+ * works as a client's token file. */
 static bool read_token(struct connect *connect, char *why)
 {
     static char text[TOKEN_FILE_MAX + 1];

@@ -31,8 +31,8 @@ static const struct flag own_flags[] = {
     { .name = NULL },
 };
 
-/* Returns the flag of `own_flags` that `word` names, or NULL.  It accepts only full names, because
- * an abbreviation may mean an option of the server. */
+/* Returns the entry of the table `own_flags` that `word` names, or NULL.  Only full names match,
+ * because an abbreviation may be meant for one of the server's options. */
 static const struct flag *find_own(unsigned groups, const char *word, const char **value)
 {
     const struct flag *flag = word[0] == '-' ? flags_find(own_flags, groups, word, value) : NULL;
@@ -73,7 +73,8 @@ int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
     if (!take_own(usage->groups, argc, argv, flags))
         return COMMAND_USAGE;
     int status = options_read(usage, argc, argv, options);
-    /* options_read has printed the text of --help, which lacks the flags of `own_flags`. */
+    /* COMMAND_OK means that options_read has printed the --help text.  That text lacks the flags in
+     * `own_flags`, so print them too. */
     if (status == COMMAND_OK) {
         putchar('\n');
         flags_print(stdout, own_flags, usage->groups, true);

@@ -25,9 +25,10 @@ struct new_cluster_flags {
 int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
                            struct options *options, struct new_cluster_flags *flags);
 
-/* Checks that this machine's clock is good enough to compute the new cluster's first revision.
- * `latest` is the old data's last revision with its time.  If the clock is behind or absurdly far
- * ahead, and `min_revision` is 0, it prints an error and returns false. */
+/* A restored or recovered cluster computes its first revision from the wall clock, so this checks
+ * that the clock is plausible.  `latest` is the old data's last revision and its time.  If the
+ * clock is behind that time or absurdly far ahead, prints an error and returns false.  The check
+ * always passes if `min_revision` is not 0. */
 bool new_cluster_check_jump(struct moment latest, uint64_t min_revision);
 
 #endif

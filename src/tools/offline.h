@@ -5,11 +5,11 @@
 
 #include <holdfast/options.h>
 
-/* Writes to `out` the path of the directory of the node named `id` in `data_dir`.  If `id` is NULL,
- * it takes `data_dir` itself if that is a node's directory, or else the only node inside it.
- * Prints an error and returns false unless exactly one directory matches.
+/* Finds the directory of the node named `id` in `data_dir`, and writes its path to `out`.  If `id`
+ * is NULL, the result is `data_dir` itself if that is a node's directory, or else the only node's
+ * directory inside it.  Prints an error and returns false unless exactly one directory matches.
  *
- * A process that runs as root afterwards accesses files as the directory's owner. */
+ * If the process runs as root, it accesses files as the directory's owner after this call. */
 bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX]);
 
 /* LMDB can crash on a file that is truncated or has damaged pages.  After this call, a SIGBUS,

@@ -1,6 +1,6 @@
-/* readonly_walk.c - scans a log or a state in a series of short read transactions.  A transaction
- * ends after 50 ms, or after 1 MiB if the caller buffers output.  The next one resumes after the
- * last entry or key that was visited. */
+/* readonly_walk.c - scans a node's log or state in a series of short read transactions.  A
+ * transaction ends after 50 ms, or after 1 MiB of data if the caller buffers its output.  The next
+ * transaction resumes after the last entry or key that was visited. */
 #include "readonly_walk.h"
 
 #include <holdfast/blob.h>
@@ -18,7 +18,8 @@ enum { TXN_US_MAX = 50 * 1000 };
  * transaction after this many bytes keeps that buffer small. */
 enum { TXN_BYTES_MAX = 1024 * 1024 };
 
-/* Tracks the age and size of a scan's current read transaction. */
+/* Tracks how long a scan's current read transaction has been open, and how many bytes it has
+ * read. */
 struct read_txn {
     struct walk *walk;
     uint64_t began_us;
@@ -63,7 +64,8 @@ struct log_walk {
     struct read_txn txn;
     walk_entry_fn *fn;
     raft_index next;
-    /* The term of the entry before `next`, or 0 if the current transaction has not seen it. */
+    /* The term of the entry before `next`, or 0 if the current LMDB transaction has not read that
+     * entry. */
     raft_term term;
 };
 

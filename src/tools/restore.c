@@ -1,10 +1,10 @@
-/* restore.c - `holdfast restore` creates, from a backup, the data directory of one node of a new
+/* restore.c - `holdfast restore` turns a backup into the data directory for one node of a new
  * cluster.
  *
- * The operator runs it separately for each node, so the nodes cannot negotiate a cluster id.  Each
- * computes the id from the members' addresses, the backup's checksum, and the flags that affect the
- * restored data.  So nodes with the same data get the same id, and they refuse both the nodes of
- * the old cluster and nodes that were restored differently. */
+ * The operator runs the command separately for each node, so the nodes cannot negotiate a cluster
+ * id.  Instead, each run computes the id from the members' addresses, the backup's checksum, and
+ * the flags that affect the restored data.  Nodes with the same data thus get the same id.  Nodes
+ * of the old cluster, and nodes that were restored differently, have another id and are refused. */
 #include "new_cluster.h"
 
 #include <holdfast/backup_file.h>
@@ -46,8 +46,8 @@ enum { FLUSH_BYTES = 8 * 1024 * 1024, FLUSH_POLL_US = 1000 };
 struct restore {
     struct restore_point point;
     uint64_t keys; /* The number of keys at the restored revision. */
-    /* Free this only after the state store is closed, because the store may still hold a batch of
-     * this state machine's changes. */
+    /* The state store may still hold a batch of this state machine's changes, so close the store
+     * before freeing `sm`. */
     struct statemachine *sm;
 };
 
@@ -76,9 +76,9 @@ static enum err flush(struct statemachine *sm, struct state_store *state)
     return OK;
 }
 
-/* Checks that the disk and the map size leave room for the space that a node reserves beyond its
- * data, and prints an error if not.  Without that room the node would start, but could not even
- * delete keys. */
+/* Checks that the disk and LMDB's map size have room for the spare space that a node needs in
+ * addition to its data.  Prints an error if they do not.  Without the spare space the node would
+ * start, but could not even delete keys. */
 static bool has_reserves(const struct statemachine *sm, struct state_store *state)
 {
     struct state_stats stats;
@@ -91,8 +91,9 @@ static bool has_reserves(const struct statemachine *sm, struct state_store *stat
         SIZE_TEXT(needed_bytes));
 }
 
-/* data_directory_restore calls this with the copy of the backup.  It undoes the revisions after the
- * chosen one, and flushes in between so that memory use stays bounded. */
+/* The callback with which data_directory_restore lets the caller edit the restored state.  It
+ * undoes all revisions after `restore->point`, and flushes periodically so that memory use stays
+ * bounded. */
 static enum err edit_state(void *arg, struct state_store *state)
 {
     struct restore *restore = arg;
@@ -169,8 +170,9 @@ static int create_directory(const char *path, const struct options *options,
     struct identity *identity = &config->identity;
     identity->lineage = lineage_next((struct lineage){ .origin = backup->origin },
                                      backup->latest.time_ms, clock_wall_ms());
-    /* A cluster of one node need not agree on its id with other nodes.  So its id also includes the
-     * current time, and differs from that of an earlier restore of the same backup. */
+    /* All nodes of a restored cluster must compute the same cluster id.  Only a cluster of one node
+     * can therefore mix the current time into its id.  That makes the id differ from that of an
+     * earlier restore of the same backup. */
     uint64_t unique = config->n_members == 1 ? identity->lineage.founded_ms : 0;
     identity->cluster =
         new_cluster_id(identity->cluster ^ unique, backup->info.checksum, &restore->point);
@@ -250,8 +252,9 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
     enum err err = data_directory_announce_restore(path, &announcement, message);
     if (err != OK)
         return refuse_directory(err, message);
-    /* Under root, files are now accessed as the directory's owner.  Switch back to root to read the
-     * backup, which that owner may not be allowed to read. */
+    /* If the command runs as root, it has by now switched to the data directory's owner for file
+     * access.  That user may not be allowed to read the backup, so switch back to root to open
+     * it. */
     file_user_suspend();
     status = open_backup(file, flags, config.n_members, backup, &restore.point);
     file_user_resume();

@@ -1,8 +1,9 @@
 /* resume.c - `holdfast resume` lets a fenced node take part in its old cluster again.
  *
- * A node is fenced, which means that it neither votes nor serves, after it has found a newer
- * cluster that was recovered or restored from its own (src/node/membership/split_guard.h).  The
- * node records that in the row SUPERSEDED_ROW of its log, and this command deletes the row. */
+ * A node becomes fenced when it finds that its cluster has been replaced by a recovered or restored
+ * copy (src/node/membership/split_guard.h).  A fenced node neither votes nor serves clients.  The
+ * fence is stored in the row SUPERSEDED_ROW of the node's log, and this command deletes that
+ * row. */
 #include <holdfast/command_line.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_advice.h>
@@ -26,8 +27,9 @@ static void clear_row(struct log_store *log)
     log->ops->submit(log, job);
 }
 
-/* Deletes the log's record that the node is fenced, if there is one.  The record holds the newer
- * cluster's address, which is copied to `raft_addr` (META_TEXT_MAX bytes). */
+/* Deletes the row in the log which records that a newer cluster has replaced this node's cluster,
+ * if that row exists.  The row holds the newer cluster's address, which is copied to `raft_addr`
+ * (META_TEXT_MAX bytes). */
 static enum err resume(const struct options *options, const char *path, char *raft_addr,
                        char *message)
 {

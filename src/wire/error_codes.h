@@ -7,8 +7,8 @@
 
 #include <stdint.h>
 
-/* Errors that concern only this node, such as disk failures, have no number of their own.  They get
- * the number of ERR_INTERNAL. */
+/* Returns the number that encodes `err`.  Errors that concern only this node, such as disk
+ * failures, have no number of their own, and are encoded as ERR_INTERNAL. */
 uint8_t code_of_err(enum err err);
 
 /* Returns false if no error has the number `code`. */

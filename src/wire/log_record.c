@@ -1,8 +1,9 @@
 /* log_record.c - encodes and decodes log records: a header of fixed size, then the payload.
  *
- * The checksum is stored between the header's other fields and the payload.  So it is computed in
- * two steps, and the checksum of those fields is the seed for the payload.  The entry's index is
- * the first seed, so a record that is read under the wrong index fails the check. */
+ * The checksum is stored between the header's other fields and the payload, so it is computed in
+ * two steps.  The first step covers those fields, with the entry's index as the seed.  The second
+ * step covers the payload, with the first result as the seed.  Because of the first seed, a record
+ * that is read under the wrong index fails the check. */
 #include <holdfast/log_record.h>
 
 #include "cursor.h"

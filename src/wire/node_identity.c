@@ -99,7 +99,8 @@ static bool is_host_char(unsigned char c)
            c == '-' || c == '_';
 }
 
-/* Only an IPv6 address, which is in brackets, may contain ':', and '%' before its zone. */
+/* Checks the characters of a host name or IP address.  ':' and '%' (which introduces a zone id) are
+ * allowed only in an IPv6 address in brackets. */
 static bool host_valid(const unsigned char *host, size_t size)
 {
     bool bracketed = size > 2 && host[0] == '[' && host[size - 1] == ']';

@@ -24,7 +24,8 @@ enum {
     CHECKSUM_SIZE = 8,
     TOTALS_SIZE = 16,
     TRAILER = 255,
-    BLOCK_BYTES = 64 * 1024, /* The encoder ends a block with the row that takes it to this size. */
+    /* The encoder ends a block as soon as its rows reach or exceed this size. */
+    BLOCK_BYTES = 64 * 1024,
     BODY_MAX = 64 * 1024 * 1024,
 };
 

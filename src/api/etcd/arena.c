@@ -8,7 +8,7 @@
 #include <string.h>
 
 enum {
-    /* Most calls need only one block, so the first block is small. */
+    /* The first block is small, because even a small block is enough for most calls. */
     FIRST_SIZE = 1152,
     BLOCK_SIZE = 8 * 1024,
     /* A block that is made for one large object has this much room for small objects after it. */

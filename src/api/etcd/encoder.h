@@ -35,7 +35,7 @@ typedef void encode_fn(struct encoder *encoder, const void *arg);
 size_t encoded_size(encode_fn *encode, const void *arg);
 
 /* These three functions return the protobuf size of a nested message, including its tag and its
- * length.  The item's value need not have been read, because only `value_size` is used. */
+ * length.  They use only an item's `value_size`, so the value itself need not be loaded. */
 uint64_t nested_size(uint64_t content_size);
 size_t key_value_size(const struct kv_item *item, bool with_value);
 size_t event_size(const struct kv_change *change);

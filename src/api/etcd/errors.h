@@ -29,9 +29,9 @@ struct rpc_error {
  * its text, or the standard text of `err` if `message` is NULL. */
 struct rpc_error error_of(enum err err, const char *message);
 int error_http_status(struct rpc_error error);
-/* Writes an error as the JSON of etcd's HTTP gateway.  With `in_stream`, the error is the last line
- * of a streamed response; otherwise it is the whole response.  etcd 3.4 and later releases name the
- * JSON members differently, so both sets of members are written. */
+/* Writes an error in the JSON format of etcd's HTTP gateway.  With `in_stream`, the error is the
+ * last line of a streamed response; otherwise it is the whole response.  etcd 3.4 uses other JSON
+ * member names than later releases do, so both sets of names are written. */
 void error_write_json(struct json *out, struct rpc_error error, bool in_stream);
 
 #endif

@@ -12,8 +12,8 @@
 
 enum { VARINT = 0, FIXED64 = 1, DELIMITED = 2, FIXED32 = 5 }; /* These are protobuf's wire types. */
 
-/* An unknown field counts as this many fields against the limit, so a message may have about 32
- * unknown fields. */
+/* An unknown field counts as this many fields toward MESSAGE_FIELDS_MAX, so a message may have
+ * about 32 unknown fields. */
 enum { UNKNOWN_COST = MESSAGE_FIELDS_MAX / 32 };
 
 void *message_new(struct arena *arena, const ProtobufCMessageDescriptor *type)
@@ -120,8 +120,8 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
             return false;
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, number);
-        /* protobuf-c stores each unknown field, in many times the memory of its encoding, so such a
-         * field counts extra. */
+        /* An unknown field counts extra against the limit on fields.  protobuf-c keeps such a
+         * field, and needs many times its encoded size to do so. */
         if (field == NULL) {
             *fields_left -= UNKNOWN_COST;
             continue;
@@ -165,8 +165,9 @@ void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *type
 
 /* ---- Key ranges */
 
-/* Returns a range bound of at most KEY_SIZE_MAX bytes that selects the same keys as `bound`.  If
- * `bound` is too long and lies above every possible key, the result is empty. */
+/* Shortens the range bound `bound` to at most KEY_SIZE_MAX bytes, without changing which keys the
+ * range selects.  Returns an empty slice if `bound` is too long and is greater than every possible
+ * key. */
 static struct slice shorten(struct arena *arena, struct slice bound)
 {
     if (bound.size <= KEY_SIZE_MAX)

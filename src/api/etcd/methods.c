@@ -8,7 +8,7 @@
 #include "../rest/leases.h"
 #include "etcd_api.h"
 #include "rpc.h"
-#include "services/services.h" /* METHOD below builds the names of these handlers. */
+#include "services/services.h" /* Declares the handlers that the macro METHOD refers to. */
 
 #include <holdfast/grpc.h>
 #include <holdfast/http.h>
@@ -35,11 +35,11 @@
 #define ELECTION "v3electionpb.Election/"
 
 /* The columns are the gRPC method, its path in the JSON gateway ("" if it has none), the request's
- * message type, the handler, the latency class, and what the client must prove (enum route_needs).
+ * message type, the handler, the latency class, and the required authorization (enum route_needs).
  *
- * With KEYS, the client's identity is not verified before the handler runs; the node checks it
- * during the handler's first request to the node.  So use KEYS only if that first request names
- * every key that the method touches. */
+ * With KEYS, the handler starts before the client's identity is verified.  The node verifies the
+ * identity when the handler submits its first request.  So use KEYS only if that first request
+ * names every key that the method touches. */
 static const struct method methods[] = {
     METHOD(KV "Range", "/kv/range", range_request, range, READ, KEYS),
     METHOD(KV "RangeStream", "", range_request, range_stream, READ, KEYS),

@@ -1,18 +1,18 @@
 /* range_read.c - reads the keys of a RangeRequest from the node, page by page.  All pages are read
- * at one revision, so they are consistent with each other.
+ * at one revision.  A first pass measures the size of the response, and a second pass fetches the
+ * items (range_read.h).
  *
- * For a response in key order, measuring reads the first page with its values.  It takes the sizes
- * of the later items from the key index, without reading their values.  Beyond the request's limit,
- * the node only counts the keys.  That count is needed because etcd's `count` covers all keys in
- * the range, regardless of the limit and the filters.
+ * For a response in key order, the first pass reads only the first page with its values.  It gets
+ * the sizes of the later items from the key index.  Keys beyond the request's limit are only
+ * counted, because etcd's `count` covers the whole range regardless of the limit and the filters.
  *
  * For any other order, the items are sorted in batches of bounded size (sorter.h), and each batch
  * costs one scan of the whole range.  Unless the order is by value, the scan reads mostly keys, and
  * the values are then fetched one by one.
  *
  * If a sorted request has a limit, the size of the response depends on which items come first, so
- * measuring must sort too.  Nothing is sent during those scans, which could take very long.  So
- * they all share one deadline. */
+ * the first pass must sort too.  Its scans could take very long while the client receives nothing,
+ * so they all share one deadline. */
 #include "range_read.h"
 
 #include "encoder.h"
@@ -84,8 +84,8 @@ static enum detail response_detail(const Etcd__RangeRequest *request)
 
 /* ---- Buffers, and accounting for their memory */
 
-/* Updates the memory that the range has reserved to the current size of its buffers.  Returns false
- * if the client now holds more than its share of the node's memory. */
+/* Sets the range's memory reservation to the current size of its buffers.  Returns false if the
+ * client now holds more than its share of the node's memory. */
 static bool update_reservation(struct call *call, struct range_read *range)
 {
     rpc_release(call, range->reserved_bytes);
@@ -256,8 +256,8 @@ static void select_items(struct range_read *range, struct list_result *found)
             add_to_page(range, &item);
 }
 
-/* Adds the items that pass the request's filters to the response's item count and size.  Sets
- * range->more when an item exceeds the request's limit. */
+/* Counts the items that pass the request's filters, and adds their size to the size of the
+ * response.  Sets range->more if there are more such items than the request's limit allows. */
 static void measure_items(struct range_read *range, struct slice items)
 {
     const Etcd__RangeRequest *request = range->request;
@@ -353,8 +353,9 @@ static void begin_batch(struct call *call, uint64_t limit)
     scan_for_batch(call);
 }
 
-/* Moves items from the sorted batch to range->page, until the page is full or the batch is used up.
- * Returns true if it stopped early at the item *next, whose value must first be read. */
+/* Moves items from the sorter's output to range->page, until the page is full or no items are left.
+ * Returns true if it stopped early because the value of the next item, which is in *next, has not
+ * been read yet. */
 static bool fill_page(struct range_read *range, struct kv_item *next)
 {
     size_t at = range->batch_at;
@@ -368,10 +369,10 @@ static bool fill_page(struct range_read *range, struct kv_item *next)
     return false;
 }
 
-/* Continues measuring after a scan has produced a sorted batch.  The first scan has added up the
- * sizes of the items in key order, which is correct if all of them will be sent.  If the limit cuts
- * some off (range->more), the size is added up again from the sorted batches.  Meanwhile
- * range->n_sent counts the items that were added up. */
+/* Continues to compute the size of a sorted response, after a scan has produced a batch of sorted
+ * items.  The first scan added up the item sizes in key order.  That sum is right only if all items
+ * will be sent.  If the request's limit cuts some off (`range->more`), the sum is computed again
+ * from the sorted batches, and `range->n_sent` counts the items added so far. */
 static void measure_batch(struct call *call)
 {
     struct range_read *range = call->rpc->read;
@@ -408,9 +409,10 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
             sorter_add(&range->sorter, &item);
 }
 
-/* Returns false if the call must fail for lack of memory.  A batch cannot be dropped in the middle
- * of its scan, so it is shrunk instead while memory is short.  If that is not enough, only a
- * response that has already begun may continue. */
+/* Reserves memory for the sorter's items, and returns false if the call must fail for lack of
+ * memory.  The items cannot all be dropped in the middle of a scan, so the sorter is shrunk instead
+ * when memory is short.  If that is not enough, the call may continue only if its response has
+ * already begun. */
 static bool may_keep_batch(struct call *call, struct range_read *range)
 {
     if (update_reservation(call, range))
@@ -505,8 +507,9 @@ static void begin_measuring(struct call *call)
         begin_batch(call, limit_of(range->request));
 }
 
-/* Starts measuring if the revision that the request names exists.  Without this check, the node
- * would wait for a future revision, but etcd's clients expect an error. */
+/* Checks that the requested revision exists, and then starts to compute the size of the response.
+ * Without this check, the node would wait for a future revision, but etcd's clients expect an
+ * error. */
 static void check_revision(struct call *call)
 {
     uint64_t revision = (uint64_t)call->rpc->read->request->revision;
@@ -528,9 +531,10 @@ static void check_revision(struct call *call)
 void range_allow_stale(struct call *call)
 {
     call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
-    /* A client of etcd sees its own writes even in a serializable read, because an etcd member
-     * answers a write only after applying it.  A Holdfast follower may answer earlier, so the read
-     * waits for the latest write that this worker has answered. */
+    /* An etcd client sees its own writes even in a serializable read, because an etcd member
+     * answers a write only after applying it.  A Holdfast follower may answer before it has applied
+     * the write.  So make the read wait for the latest write that this worker thread has
+     * answered. */
     if (call_node(call)->leader != 0)
         call->parameters.min_revision = call->worker->written_revision;
 }

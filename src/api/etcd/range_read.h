@@ -42,19 +42,24 @@ struct range_read {
     /* ---- The results of measuring */
     bool measured;
     uint64_t count; /* The number of keys in the range, regardless of the filters and the limit. */
-    uint64_t n, bytes; /* The number of items in the response, and their total size in protobuf. */
+    /* The number of items that the response will have, and their total size when encoded as
+     * protobuf. */
+    uint64_t n, bytes;
     /* True if the request's limit has cut off further items. */
     bool more;
-    /* The revision for the response's header.  It is set only if the caller left `view` zero. */
+    /* The revision to report in the response's header.  It is set only if the caller did not choose
+     * a position in the history to read at, but left the field `view` zero. */
     uint64_t revision;
 
-    /* The current page: the response's next `n_items` items, to be read with kv_items_next.  The
-     * page is empty if it has not been fetched yet. */
+    /* The current page, which holds the next `n_items` items of the response.  Read them with
+     * kv_items_next.  The page is empty until it has been fetched. */
     struct slice items;
     uint64_t n_items;
-    uint64_t n_sent;       /* The number of items in the pages that were already sent. */
-    size_t reserved_bytes; /* The size of the buffers, as counted against the client's limit. */
-    bool over_share;       /* True if the last reservation exceeded the client's share of memory. */
+    uint64_t n_sent; /* The number of items in the pages that were already sent. */
+    /* The total size of this read's buffers, which counts against the client's memory limit. */
+    size_t reserved_bytes;
+    /* True if `reserved_bytes` exceeded the client's share of memory when it was last updated. */
+    bool over_share;
 
     /* ---- Fields that only range_read.c uses */
     void (*done)(struct call *call);
@@ -67,18 +72,20 @@ struct range_read {
      * range. */
     struct blob *after;
     struct sorter sorter;
-    size_t batch_at; /* The byte offset in sorter.items of the next item to move to the page. */
+    size_t batch_at; /* The byte offset in sorter.items of the next sorted item to return. */
 };
 
 /* Lets the call read this node's local state without asking the leader.  Use it for a request that
  * sets etcd's `serializable` flag. */
 void range_allow_stale(struct call *call);
 
-/* Measures the range, and then calls `done`.  The caller sets `request`, `keys` and optionally
- * `view`, and leaves the other fields of `range` zero. */
+/* Computes the number and the encoded size of the items in the range, and then calls `done`.  The
+ * caller sets `request`, `keys` and optionally `view`, and leaves the other fields of `range`
+ * zero. */
 void range_measure(struct call *call, struct range_read *range, void (*done)(struct call *));
-/* Replaces range_measure for a single key that a transaction has already read.  `items` holds that
- * key's item, or is empty if the key does not exist.  The bytes are not copied. */
+/* Call this instead of range_measure for a single key that a transaction has already read.  `items`
+ * holds that key and its value, or is empty if the key does not exist.  The bytes are not
+ * copied. */
 void range_measure_known(struct range_read *range, struct slice items);
 
 /* Reads the next page into range->items, and then calls `done`.  The current page must be empty,

@@ -1,9 +1,10 @@
-/* response_tree.c - measures the key ranges of a response, and then sends the response in pieces.
+/* response_tree.c - sends a response of etcd's API that is a tree of nested messages.  It first
+ * measures the size of each key range in the response, and then sends the response piece by piece.
  *
- * Each message in the tree is a *part*.  The parts are linked in the order of their encoding, in
- * which a parent precedes its children.  A *piece* is as much of the encoding as can be written
- * without reading from the node.  It begins where the previous piece ended, and ends before the
- * first key that is not in memory. */
+ * Each message in the tree is called a *part*.  The parts are linked in the order in which they are
+ * encoded, so a parent precedes its children.  A *piece* is as much of the encoding as can be
+ * written without reading more keys from the node.  It begins where the previous piece ended, and
+ * ends before the first key that is not in memory. */
 #include "response_tree.h"
 
 #include "../security/audit_line.h"
@@ -22,8 +23,8 @@
 #include <src/api/etcd/etcd.pb-c.h>
 
 struct response_part {
-    /* `parent` is the enclosing message, and `next` is the message that is encoded after this one
-     * begins. */
+    /* `parent` is the enclosing message.  `next` is the next message in encoding order, in which a
+     * parent comes before its children. */
     struct response_part *parent, *next;
     const ProtobufCFieldDescriptor *field; /* The field of the parent that holds this message. */
     ProtobufCMessage *message;
@@ -39,13 +40,16 @@ struct response {
     struct response_part root, *newest;
     Etcd__Header header;
     uint64_t revision;
-    /* The part that is being measured or, after all measuring, the first part that is not
-     * completely sent. */
+    /* While the sizes of the parts are being computed, the part that is being measured.
+     * Afterwards, the first part that has not been sent completely. */
     struct response_part *current;
-    bool is_open; /* True if an earlier piece has already sent the beginning of `current`. */
-    /* True while the node reads the next page for `current`. */
+    /* True if the beginning of `current` has already been sent, in an earlier piece of the
+     * response. */
+    bool is_open;
+    /* True while the node reads the next page of keys for the part `current`. */
     bool fetching;
-    /* Measuring keeps each range's first page for sending.  This is the total size of those
+    /* Before the response is sent, its ranges are read once to compute its size.  The first page of
+     * a range may be kept from that pass, for sending.  This is the total size of the kept
      * pages. */
     size_t kept_bytes;
 };
@@ -101,8 +105,8 @@ struct range_read *response_add_range(struct call *call, struct response_part *p
 
 /* ---- Encoding a piece */
 
-/* Returns true if every item of the part is either sent or in its current page, so that nothing
- * remains to be fetched from the node. */
+/* Returns true if this part of the response needs no more items from the node: each item has been
+ * sent already, or is in the page of results that is in memory. */
 static bool is_in_memory(const struct response_part *part)
 {
     return part->range == NULL || part->range->n_sent + part->range->n_items == part->range->n;
@@ -130,7 +134,8 @@ static void open_part(struct encoder *encoder, const struct response_part *part)
     encode_open(encoder, part->field, part->message, part->size);
 }
 
-/* Closes `part` unless its children follow, and then each ancestor that has no further children. */
+/* Ends the encoding of the message `part`, unless the next part is its child.  Then ends each
+ * enclosing message that has no children left to encode. */
 static void close_parts(struct encoder *encoder, const struct response_part *part)
 {
     const struct response_part *stays_open = part->next != NULL ? part->next->parent : NULL;
@@ -177,8 +182,8 @@ static void send_piece(struct call *call)
 {
     struct response *response = call->rpc->state;
     response->fetching = false;
-    /* There is no memory for the output.  Free the pages while the stream waits; they are fetched
-     * again later. */
+    /* If there is no memory for the output, the stream must wait.  Free the pages of keys
+     * meanwhile; they are fetched again later. */
     if (!stream_fits(call, encoded_size(encode_piece, response))) {
         for (struct response_part *part = response->current; part != NULL; part = part->next)
             if (part->range != NULL)
@@ -208,8 +213,9 @@ static void on_ready(struct call *call)
 
 /* ---- Measuring */
 
-/* Computes the protobuf sizes of `part` and of all its descendants.  Returns the part that follows
- * the last descendant, or NULL at the end of the response. */
+/* Computes the protobuf sizes of `part`, one message in the response's tree, and of all its
+ * descendants.  Returns the part that follows the last descendant, or NULL at the end of the
+ * response. */
 static struct response_part *compute_sizes(struct response_part *part)
 {
     struct response_part *next = part->next;
@@ -250,8 +256,8 @@ static void begin_sending(struct call *call)
         stream_open(call, &events);
 }
 
-/* Advances response->current to the next part whose range is not measured yet.  Returns false if
- * all ranges are measured. */
+/* Advances response->current to the next part of the response that has a key range whose size is
+ * not measured yet.  Returns false if there is no such part. */
 static bool find_unmeasured(struct response *response)
 {
     while (response->current != NULL &&
@@ -267,8 +273,9 @@ static void on_measured(struct call *call)
     struct response *response = call->rpc->state;
     struct range_read *range = response->current->range;
     bool has_more = find_unmeasured(response);
-    /* A transaction may have thousands of ranges, so only the earliest ones keep their first
-     * page. */
+    /* The first page of keys that was read to measure a range is normally kept for sending.  A
+     * transaction may have thousands of ranges, so drop this page if too much is kept already, or
+     * if more ranges follow and the client is over its share of memory. */
     if (response->kept_bytes > RANGE_PAGE_BYTES || (has_more && range->over_share))
         range_drop_page(call, range);
     response->kept_bytes += range->reserved_bytes;
@@ -284,9 +291,10 @@ static void measure_current(struct call *call)
     range_measure(call, response->current->range, on_measured);
 }
 
-/* Reading a range reuses call->op, which destroys the result of the transaction.  So this function
- * first writes the audit line, and copies the items that point into that result.  Returns false if
- * the copies exceed the client's share of memory. */
+/* The transaction's result is stored in call->op, and reading a range for the response will
+ * overwrite it.  Before that happens, this function writes the audit log line and copies the
+ * response's items out of the result.  Returns false if the copies exceed the client's memory
+ * limit. */
 static bool save_write_result(struct call *call)
 {
     struct response *response = call->rpc->state;

@@ -5,15 +5,16 @@
  * keys attached, which is read from the node only when it is needed.  For example, a Txn with a Put
  * and a Range gives:
  *
- *     TxnResponse
- *         ResponseOp
- *             PutResponse      with a range for its field prev_kv
- *         ResponseOp
- *             RangeResponse    with a range for its field kvs
+ *   TxnResponse
+ *       ResponseOp
+ *           PutResponse      with a range for its field prev_kv
+ *       ResponseOp
+ *           RangeResponse    with a range for its field kvs
  *
- * gRPC needs the total size in advance, so the size of each range is measured first.  If that
- * leaves all keys in memory, the response is sent at once.  Otherwise each page of keys is read
- * when the client has received the previous page. */
+ * gRPC needs the total size in advance, so each range is first read to measure its size.  If the
+ * ranges are so small that all their keys are still in memory afterwards, the response is sent at
+ * once.  Otherwise the keys are read again page by page, each page after the client has received
+ * the previous one. */
 #ifndef API_ETCD_RESPONSE_TREE_H
 #define API_ETCD_RESPONSE_TREE_H
 
@@ -22,9 +23,10 @@
 
 struct response_part;
 
-/* Starts a response whose outermost message is `message`, and returns the root of the tree.  This
- * replaces rpc->state.  `revision` goes into the response's header.  If it is 0, the header gets
- * the revision at which the root's range is read. */
+/* Starts a response whose outermost message is `message`, and returns the root of the tree of
+ * messages.  This overwrites rpc->state.  `revision` goes into the response's header.  If
+ * `revision` is 0, the header gets the revision at which the key range attached to the root is
+ * read. */
 struct response_part *response_begin(struct call *call, void *message, uint64_t revision);
 /* Adds `message` as a child of `parent`, in the parent's field that etcd.proto calls `field`.  All
  * children of one parent must use the same field.  Add the messages depth first, in the order in
@@ -36,8 +38,8 @@ struct response_part *response_add(struct call *call, struct response_part *pare
  * describes, and may give it items that point into the result of call->op. */
 struct range_read *response_add_range(struct call *call, struct response_part *part,
                                       const char *field);
-/* Measures and sends the response, and then ends the call.  The call may have ended by the time
- * this function returns. */
+/* Computes the size of the response, sends the response, and ends the call.  The call may already
+ * have ended when this function returns. */
 void response_send(struct call *call);
 
 #endif

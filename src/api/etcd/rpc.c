@@ -51,9 +51,9 @@ void rpc_release(struct call *call, size_t bytes)
 static void free_rpc(struct call *call)
 {
     struct rpc *rpc = call->rpc;
-    /* This function may run on any thread, but libevent's timer belongs to the worker.  That is
-     * safe: while the timer exists, the node has no request of this call, so the worker's thread
-     * frees the call. */
+    /* The timer may be freed only on the worker's thread, although this function can run on any
+     * thread.  That is still safe.  The timer exists only while the call has no request pending at
+     * the node, and such a call is always freed on the worker's thread. */
     if (rpc->timer != NULL)
         event_free(rpc->timer);
     if (rpc->clear_state != NULL)
@@ -147,17 +147,19 @@ struct rpc_error rpc_identity_error(const struct call *call)
     return error_of(ERR_UNAUTHENTICATED, NULL);
 }
 
-/* Sends the error of a failure in the code that is shared with REST.  etcd's clients take "too many
- * requests" and "no leader" as proof that a write was not applied.  So a write that may have been
- * applied is reported as a timeout, which they treat as an unknown outcome. */
+/* Sends the error response for a failure in the code that etcd's API shares with REST.  etcd's
+ * clients take "too many requests" and "no leader" as proof that a write was not applied.  So if
+ * the write may have been applied, the error becomes a timeout, which those clients treat as an
+ * unknown outcome. */
 static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
     struct rpc_error error = error_of(err, failure->problem->message);
     if (err == ERR_UNAUTHENTICATED)
         error = rpc_identity_error(call);
-    /* The refusal came from the checks of web pages (cross_origin.c), and not from the node.  Keep
-     * its message, which names the flag that allows the request. */
+    /* If ERR_FORBIDDEN did not come from the node, the cross-origin check (cross_origin.c) has
+     * refused the request.  Keep that check's message, because it names the flag that would allow
+     * the request. */
     if (err == ERR_FORBIDDEN && call->op.err != ERR_FORBIDDEN)
         error.text = failure->problem->message;
     rpc_fail(call, error);
@@ -349,7 +351,7 @@ static void audit_fields(struct audit_line *line, const char *method,
         } else if (name != NULL && !repeated) {
             add_field(line, name, field, value);
         } else if (name != NULL && count_elements(request, field) > 0) {
-            /* Of a repeated field, only the first element is logged. */
+            /* For a repeated field, log only the first element. */
             add_field(line, name, field, *(void *const *)value);
         }
     }
@@ -442,8 +444,9 @@ static void on_barrier_ended(struct call *call)
     on_election_awaited(call);
 }
 
-/* If an election may still be in progress, waits for it with a linearizable read, which completes
- * once there is a leader.  Meanwhile rpc->state holds the request's own timeout. */
+/* If an election may still be in progress, waits for its end.  To wait, it submits a linearizable
+ * read, which completes only once there is a leader.  The read has a separate timeout, so the
+ * request's original timeout is saved in `rpc->state`. */
 static void await_election(struct call *call)
 {
     if (call->node.election_due_ms == 0) {

@@ -23,7 +23,8 @@
 
 #include <src/api/etcd/etcd.pb-c.h>
 
-/* A decoded request up to this size does not count against its client's share of memory. */
+/* If a decoded request takes at most this many bytes, it does not count against its client's memory
+ * limit. */
 enum { RPC_ARENA_SMALL = 10 * 1024 };
 
 struct method {
@@ -63,8 +64,9 @@ struct rpc {
     void (*on_failure)(struct call *call, struct rpc_error error);
     /* The key range that range_read.c is currently reading for this call. */
     struct range_read *read;
-    /* The deadline for computing the response's size, if that needs sorting (range_read.c).  All
-     * ranges of a transaction share it.  It is 0 until the first range is read. */
+    /* Computing the size of a sorted range may take several scans of its keys (range_read.c).  This
+     * is the deadline for those scans, which all ranges of a transaction share.  It is 0 until the
+     * first range is read. */
     uint64_t measuring_deadline_ms;
     struct rpc_stream *stream; /* The state of a streaming call, or NULL before stream_open. */
 };
@@ -96,14 +98,14 @@ void rpc_release(struct call *call, size_t bytes);
  * page would recurse and block the loop, unless it calls this function between the pages. */
 void rpc_defer(struct call *call, void (*next)(struct call *));
 
-/* If the node has failed call->op, sends the error, which ends the call, and returns true.  A write
- * with fewer than `n_results` results also counts as failed; only a faulty leader can cause
+/* Returns true if call->op has failed, after sending the error to the client, which ends the call.
+ * A write with fewer than `n_results` results also counts as failed; only a faulty leader can cause
  * that. */
 bool rpc_failed(struct call *call, uint32_t n_results);
 
-/* Returns the revision for the header of a response that has not read or written keys.  That is the
- * node's revision, or 0 while the node catches up after a restart, so that clients never see an
- * outdated revision. */
+/* Returns the revision for the header of a response whose request has not read or written any keys.
+ * This is normally the node's revision.  It is 0 while the node catches up after a restart, so that
+ * clients never see an outdated revision. */
 uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
 /* Returns the address of the `header` field of any response message.  The field must come first in

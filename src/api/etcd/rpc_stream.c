@@ -1,9 +1,10 @@
 /* rpc_stream.c - carries the messages of a streaming call, such as Watch or LeaseKeepAlive, over
  * gRPC or the JSON gateway.
  *
- * Each stream has one timer, which runs run_pending.  New input, room for output, a completed
- * request to the node and an error all just start that timer.  So the handler never runs
- * recursively, and the stream is never freed while the handler uses it.
+ * Each stream has one timer, which runs run_pending.  The stream's callbacks do nothing but start
+ * that timer, whether input has arrived, output has drained, the node has completed a request, or
+ * an error has occurred.  So the handler never runs recursively, and the stream is never freed
+ * while the handler uses it.
  *
  * In the JSON gateway, all of the client's messages are in the request's body, and each response is
  * one line of a chunked HTTP response. */
@@ -36,8 +37,9 @@ enum {
     LEADERLESS_CHECK_MS = 200,
     MESSAGES_PER_ITERATION = 64,
     MEMORY_RETRY_MS = 20,
-    /* The limit on the body of a streaming request in the JSON gateway, which stays in memory as
-     * long as the stream.  It is enough for two keys of the maximum size in base64. */
+    /* The maximum body size of a streaming request through the JSON gateway.  The limit is small
+     * because the body stays in memory until the stream ends.  Two keys of the maximum size fit, in
+     * base64. */
     BODY_MAX = 4 * KEY_SIZE_MAX,
 };
 
@@ -54,11 +56,15 @@ struct rpc_stream {
     bool in_line, comma;
     /* How many bytes of output buffer the stream is waiting for, or 0 if it is not waiting. */
     size_t wanted_bytes;
-    /* The time at which the stream began to wait for memory.  The next write resets it to 0. */
+    /* The time at which the stream began to wait for memory.  The next write to the stream resets
+     * this field to 0. */
     uint64_t waiting_since_ms;
     struct call_list children;
-    struct arena input; /* Holds the message that stream_receive returned last. */
-    /* `first_taken` is true once stream_receive need not return rpc->request any more. */
+    /* `first_taken` is true once stream_receive has returned the stream's first message,
+     * `rpc->request`.  It is true from the start if `rpc->request` is NULL. */
+    struct arena input;
+    /* stream_receive returns the call's first message from `rpc->request`.  `first_taken` is true
+     * once it has done so, or if there is no such message. */
     bool first_taken, input_ended;
     unsigned received; /* The number of messages received in this loop iteration. */
     bool closing;
@@ -134,7 +140,8 @@ bool stream_fits(struct call *call, size_t size)
     struct rpc_stream *stream = call->rpc->stream;
     if (has_memory(call, size))
         return true;
-    stream->wanted_bytes = size + 1; /* The extra byte keeps the field from being 0. */
+    /* Add 1, because 0 would mean that the stream is not waiting. */
+    stream->wanted_bytes = size + 1;
     if (stream->waiting_since_ms == 0)
         stream->waiting_since_ms = call_now_ms(call);
     stream_wake(call);

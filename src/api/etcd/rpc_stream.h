@@ -37,26 +37,27 @@ void stream_wake(struct call *call);
  * for a handler that polls. */
 void stream_wake_after(struct call *call, unsigned ms);
 
-/* Returns the client's next message, beginning with rpc->request.  The message is valid until this
- * function is called again.  Returns NULL if no message can be taken now; `ready` runs again when
- * that changes. */
+/* Returns the client's next message; the first call returns `rpc->request`.  The message is valid
+ * until this function is called again.  Returns NULL if no message can be taken now.  The stream's
+ * `ready` callback runs when one can. */
 void *stream_receive(struct call *call);
 /* Returns true if the client has finished sending, and stream_receive has returned all of its
  * messages. */
 bool stream_input_ended(const struct call *call);
 /* Sends one complete message.  Closes the stream with an error if there is no memory for it. */
 void stream_send(struct call *call, const void *message);
-/* Returns true if the client has too much unread output, or the stream is waiting for memory or
- * closing.  The handler should then send as little as possible until `ready` runs again. */
+/* Returns true if the client has too much unread output, if the stream is waiting for memory, or if
+ * the stream is closing.  The handler should then send as little as possible until its `ready`
+ * callback runs again. */
 bool stream_is_behind(const struct call *call);
 
 /* Returns true if the node has memory for about `size` more bytes of output.  Otherwise the `ready`
  * callback is suspended until there is enough memory.  If that takes longer than the request's
  * timeout, the stream fails. */
 bool stream_fits(struct call *call, size_t size);
-/* Sends the next piece of a message, which `encode` writes.  `message_size` is the protobuf size of
- * the whole message.  Check stream_fits first, and send no other message until this message is
- * complete. */
+/* Sends the next piece of a message.  The callback `encode` writes the piece.  `message_size` is
+ * the protobuf size of the whole message.  Check stream_fits first, and send no other message until
+ * this one is complete. */
 void stream_write(struct call *call, uint64_t message_size, encode_fn *encode, const void *arg);
 /* Use these instead of encode_open and encode_close for the outermost message of a stream that has
  * many responses.  In JSON they add the gateway's wrapper {"result": ...} and a line feed. */

@@ -10,8 +10,8 @@
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
 
-/* The buffer is truncated when it holds twice the limit plus this many items.  Without the surplus,
- * a limit of 1 would cause a sort for almost every item. */
+/* The sorter sorts its items and drops the excess when it holds more than 2 * `limit` + SURPLUS of
+ * them.  Without the surplus, a limit of 1 would cause a sort for almost every item. */
 enum { SURPLUS = 256 };
 
 static int compare_numbers(uint64_t a, uint64_t b)
@@ -50,8 +50,8 @@ static int compare(const void *a, const void *b, void *sorter)
     return sorter_compare(((struct sorter *)sorter)->request, a, b);
 }
 
-/* Sorts the buffer, and keeps only its first items: as many as it takes to reach `bytes` or
- * sorter->limit, and at least one. */
+/* Sorts `sorter->items`, and keeps only the first items, until their size reaches `bytes` or their
+ * number reaches `sorter->limit`.  At least one item is kept. */
 static void sort_and_truncate(struct sorter *sorter, size_t bytes)
 {
     struct kv_page unsorted = sorter->items;

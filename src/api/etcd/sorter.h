@@ -14,8 +14,9 @@
 struct sorter {
     /* The caller sets these three fields, and leaves the other fields zero. */
     const Etcd__RangeRequest *request;
-    uint64_t limit;   /* The most items in the batch.  Must not be 0. */
-    size_t bytes_max; /* The most bytes in the batch, except that one item is always kept. */
+    uint64_t limit; /* The most items in the batch.  Must not be 0. */
+    /* The most bytes in the batch.  A batch always has room for one item, however large. */
+    size_t bytes_max;
 
     /* The `n` items that are kept.  After sorter_finish they are in order.  The caller frees
      * them. */
@@ -31,7 +32,8 @@ struct sorter {
  * ascending order. */
 int sorter_compare(const Etcd__RangeRequest *request, const struct kv_item *a,
                    const struct kv_item *b);
-/* Copies the item into the batch, unless the item is known to sort too late for it. */
+/* Copies the item into `sorter->items`.  Ignores the item if the sorter has already had to discard
+ * items, and this one sorts after the last item that was kept. */
 void sorter_add(struct sorter *sorter, const struct kv_item *item);
 /* Lowers the memory limit, and discards items that no longer fit.  May be called between two calls
  * of sorter_add. */

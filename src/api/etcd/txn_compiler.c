@@ -11,9 +11,9 @@
  *
  * A write with `prev_kv` becomes a read followed by the write.
  *
- * The state machine returns the result of a read only if it is one small key.  For any other read
- * it returns the position in the history at which the read ran, and range_read.c reads the keys at
- * that position while the response is sent. */
+ * The state machine returns data only for a read of a single small key.  For any other read, it
+ * returns the position in the history at which the read ran.  range_read.c then reads the keys at
+ * that position while the response is being sent. */
 #include "txn_compiler.h"
 
 #include "message.h"
@@ -150,8 +150,8 @@ static bool covers(const struct write *write, struct slice key)
                                            : slice_equal(write->op->key, key);
 }
 
-/* Returns true if `write` extends at least as far toward higher keys as `other`, which may be NULL.
- * `write` must not begin before `other`. */
+/* Returns true if the key range of `write` ends at or after the end of the range of `other`, or if
+ * `other` is NULL.  `write` must not begin before `other`. */
 static bool extends_as_far(const struct write *write, const struct write *other)
 {
     const struct kv_op *op = write->op;
@@ -162,12 +162,13 @@ static bool extends_as_far(const struct write *write, const struct write *other)
     return op->end.size == 0 || !covers(other, op->end);
 }
 
-/* Returns true if a put's key is also written by a different request.  The function visits the
- * writes in key order, and compares each put with the earlier write that extends furthest. */
+/* Returns true if one request of a transaction puts a key that another request also puts or
+ * deletes.  The writes are visited in key order.  Each put is compared with the earlier write whose
+ * key range ends highest. */
 static bool writes_twice(struct write *writes, size_t n)
 {
-    /* furthest[0] is the earlier write that extends furthest.  It cannot conflict with its own
-     * request, so furthest[1] is the furthest write of any other request. */
+    /* furthest[0] is the earlier write whose key range ends last.  Writes of the same request never
+     * conflict, so furthest[1] keeps the write that ends last among those of all other requests. */
     const struct write *furthest[2] = { NULL, NULL };
     qsort(writes, n, sizeof *writes, by_key);
     for (const struct write *write = writes; write < writes + n; write++) {
@@ -186,7 +187,8 @@ static bool writes_twice(struct write *writes, size_t n)
 }
 
 /* Returns true if the branch that was just compiled writes a key twice.  The branch's operations
- * begin at index `first`.  ends[i] is the index after the last operation of its request `i`. */
+ * begin at index `first` of program->ops.  ends[i] is the index after the last operation that was
+ * compiled from the branch's i-th request. */
 static bool branch_writes_twice(const struct program *program, size_t first, const size_t *ends)
 {
     struct write *writes = memory_new_array(1 + program->n_ops - first, sizeof *writes);
@@ -224,7 +226,8 @@ static struct rpc_error compile_branch(struct program *program, Etcd__RequestOp 
     return ETCD_OK;
 }
 
-/* Makes the guard or skip at index `from` jump to the next operation that will be emitted. */
+/* Sets the jump target of the KV_GUARD or KV_SKIP operation at index `from` to the next operation
+ * that will be emitted. */
 static void skip_to_here(struct program *program, size_t from)
 {
     program->ops[from].skip = (uint16_t)(program->n_ops - from - 1);
@@ -279,8 +282,9 @@ struct cursor {
     const struct kv_op *ops;
     const struct kv_result *results;
     size_t next; /* The index of the next operation in `ops`, and of its result in `results`. */
-    /* The revision for the header of a nested response.  As in etcd, it is the revision before the
-     * transaction until an operation has changed a key, and `final_revision` from then on. */
+    /* The revision to put in the header of a nested response.  It starts as the revision from
+     * before the transaction, and becomes `final_revision` once an operation has changed a key.
+     * etcd does the same. */
     uint64_t revision;
     uint64_t final_revision;
 };
@@ -310,8 +314,9 @@ static struct response_part *add_message(struct cursor *at, struct response_part
     return response_add(at->call, parent, field, message);
 }
 
-/* Attaches the keys of the next operation, which is a read, to `field` of `part`.  `request` has
- * the filters, order and limit.  It is NULL for the read behind `prev_kv`, which has none. */
+/* Adds the keys that the next operation has read to the response, in `field` of `part`.  `request`
+ * gives the filters, order and limit.  `request` is NULL if the read only fetches the previous
+ * values (`prev_kv`) for a put or a delete. */
 static void add_read(struct cursor *at, struct response_part *part, const char *field,
                      const Etcd__RangeRequest *request)
 {

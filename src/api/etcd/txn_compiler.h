@@ -16,17 +16,19 @@ struct program {
     struct kv_op *ops;
     size_t n_ops;
     bool has_serializable; /* True if a Range in the request is marked `serializable`. */
-    /* True if the program has a write or a linearizable Range, so it must see the latest state. */
+    /* True if the request contains a write or a linearizable Range, so that it must run on the
+     * latest state. */
     bool needs_latest;
     bool writes_twice; /* True if the request may change one key twice, which etcd refuses. */
 };
 
-/* Compiles `request` into `program`, of which the caller has set only `arena`.  The operations
- * point into the request.  Returns ETCD_OK, or the error to send for an invalid request. */
+/* Compiles `request` into `program`.  The caller must set program->arena, and no other field.  The
+ * compiled operations point into the request.  Returns ETCD_OK, or the error to send for an invalid
+ * request. */
 struct rpc_error txn_compile(struct program *program, const Etcd__RequestOp *request);
-/* Sends the response after the node has executed the program, and ends the call.  The result in
- * call->op must have one entry for each operation.  `program` and `request` must stay valid until
- * the call ends. */
+/* Sends the response to `request` after the node has executed `program`, its compiled form, and
+ * ends the call.  The result in `call->op` must have one entry for each operation of `program`.
+ * `program` and `request` must stay valid until the call ends. */
 void txn_respond(struct call *call, const struct program *program, const Etcd__RequestOp *request);
 
 #endif

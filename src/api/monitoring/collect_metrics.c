@@ -1,8 +1,8 @@
 /* collect_metrics.c - gathers the numbers that GET /stats and GET /metrics report.
  *
- * The call first gets the node's own statistics.  The HTTP workers keep their counters without
- * locks, so only a worker's own thread may read them.  The call therefore visits each worker's
- * thread in turn, and returns to the main loop between two visits. */
+ * A request first gets the node's own statistics.  The HTTP workers keep their counters without
+ * locks, so only a worker's own thread may read them.  The request is therefore passed to each
+ * worker's thread in turn, and goes back to the main loop after each one. */
 #include "../call.h"
 #include "../http_worker.h"
 #include "metrics.h"

@@ -40,18 +40,21 @@ struct fault {
     const char *code, *why;
 };
 
-/* Returns true if this reason for not serving clients makes /health fail.  It does not if it is
- * normal for the node, as on a witness, or if the query excludes etcd's alarm for it.  With
- * `serializable`, /health also tolerates a node that only waits for other members. */
+/* Returns true if `obstacle`, a reason why the node does not serve clients, makes /health fail.
+ * /health tolerates the obstacle in three cases:
+ *   - The obstacle is normal for this node, as on a witness.
+ *   - The query's `exclude` parameter names the etcd alarm that corresponds to the obstacle.
+ *   - The query has `serializable`, and the node is only waiting for other members. */
 static bool fails_health(const struct call *call, const struct obstacle *obstacle)
 {
     return !obstacle->is_permanent && !is_excluded(call, obstacle->etcd_alarm) &&
            !(obstacle->is_waiting && call->parameters.serializable);
 }
 
-/* Returns why the node is unhealthy.  A reason from the node's status, such as a missing leader,
- * takes precedence over the error of the test read, because it explains more.  A node without space
- * for new data still serves reads, but counts as unhealthy. */
+/* Returns why the node is unhealthy.  The health check has made a test read, whose error is in
+ * `call->op.err`.  A reason from the node's status, such as a missing leader, takes precedence over
+ * that error, because it explains more.  A node without space for new data still serves reads, but
+ * counts as unhealthy. */
 static struct fault find_fault(const struct call *call)
 {
     const struct node_status *status = &call->node;
@@ -76,7 +79,7 @@ static void health_done(struct call *call)
     struct json out;
     json_init_object(&out);
     json_bool(&out, "healthy", why == NULL);
-    /* etcd's clients read this member, which is a string. */
+    /* etcd's clients read the field "health", and expect a string instead of a boolean. */
     json_text(&out, "health", why == NULL ? "true" : "false");
     if (why != NULL) {
         json_text(&out, "code", fault.code);
@@ -130,8 +133,8 @@ void health_livez(struct call *call)
 }
 
 /* Appends the lines of /readyz for one part of the node, such as its disk: a line for each problem,
- * or a single "ok" line.  A problem is skipped if the query excludes etcd's check for it.  Returns
- * false if a problem remains. */
+ * or a single "ok" line.  As in etcd, ?exclude=NAME skips the problems of the check NAME.  Returns
+ * false if any problem was not skipped. */
 static bool add_part(const struct call *call, enum node_part part, char *lines, size_t size)
 {
     static const char *const fine[NODE_PARTS] = { [PART_LEADER] = "leader ok",

@@ -40,8 +40,8 @@ struct collected {
     struct { /* etcd_metrics_derive computes these values from `status`. */
         uint64_t has_leader, is_leader, is_learner, quota_bytes;
     } etcd;
-    /* While collect_metrics.c adds up the workers' counters, these are the index of the next worker
-     * and the callback to run after the last. */
+    /* collect_metrics.c adds up the counters of one worker after another.  `next_worker` is the
+     * index of the next worker to visit, and `finish` is called after the last worker. */
     unsigned next_worker;
     void (*finish)(struct call *call);
 };
@@ -52,10 +52,11 @@ enum metric_kind { METRIC_COUNTER, METRIC_GAUGE, METRIC_HISTOGRAM };
 enum metric_unit { UNIT_ONE, UNIT_MS, UNIT_US };
 
 struct metric {
-    /* The JSON object and the member that hold the value in /stats, or NULL if /stats omits it. */
+    /* The names of the JSON object and of the member that hold the value in /stats.  They are NULL
+     * if /stats omits the value. */
     const char *section, *name;
-    /* The name in /metrics without its prefix, such as "holdfast_", or NULL if /metrics omits the
-     * value. */
+    /* The metric's name in /metrics, or NULL if /metrics omits the value.  A prefix such as
+     * "holdfast_" is added on output. */
     const char *metric;
     const char *help;
     enum metric_kind kind;

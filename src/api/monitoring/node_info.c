@@ -105,8 +105,9 @@ int64_t info_certificate_expiry(const struct api *api)
     return clients == 0 || (peers != 0 && peers < clients) ? peers : clients;
 }
 
-/* Returns the whole days until the earliest of this node's certificates expires.  The result is
- * negative once that certificate has expired, and INT64_MAX if the node has no certificate. */
+/* Returns the number of whole days until the first of this node's certificates expires.  The result
+ * is negative if a certificate has already expired, and INT64_MAX if the node has no
+ * certificate. */
 static int64_t days_left(const struct api *api, uint64_t wall_ms)
 {
     int64_t expiry_s = info_certificate_expiry(api);
@@ -220,8 +221,8 @@ static void write_waiting(struct json *out, const struct node_cluster *cluster)
 
 /* Writes the state of this node's links to other nodes.  "receiving" is true while a large message
  * is arriving.  "unreachable" lists the members that this node cannot connect to, and
- * "narrow_links" those that only small packets reach.  A last member gives the address of a second
- * cluster that claims this cluster's nodes, if there is one. */
+ * "narrow_links" those that only small packets reach.  If a second cluster claims this cluster's
+ * nodes, "newer_cluster_at" or "other_cluster_at" gives its address. */
 static void write_links(struct json *out, const struct node_cluster *cluster)
 {
     bool receiving = false;
@@ -358,9 +359,9 @@ static void write_space(struct json *out, const struct node_status *status)
     json_close(out, '}');
 }
 
-/* Reports the old data that this node has saved in separate folders before a snapshot replaced it.
- * The disk is checked on every request, because the operator may remove those folders at any
- * time. */
+/* Before a snapshot replaces its data, a node may save the old data in separate folders.  This
+ * function reports those folders.  It checks the disk on every request, because the operator may
+ * remove them at any time. */
 static void write_set_aside(struct json *out, const char *path)
 {
     unsigned states = path != NULL ? set_aside_states(path) : 0;
@@ -463,10 +464,10 @@ static void status_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* The status includes a hash of the whole state ("digest"), with which a client could test guesses
- * about keys that it may not read.  So the hash needs the permission for backups.  Without that
- * permission the node denies the request but still fills in the status, and status_done omits only
- * the hash. */
+/* The status includes a hash of the whole state ("digest").  A client could use the hash to test
+ * guesses about keys that it may not read, so only clients with the backup permission get it.  For
+ * other clients, the node denies the request but still fills in the status, and status_done sends
+ * the status without the hash. */
 void info_status(struct call *call)
 {
     if (call->op.credential.kind == CREDENTIAL_TOKEN ||

@@ -1,5 +1,5 @@
-/* node_info.h - the handlers that describe this node, and the JSON members and alarms that other
- * responses share with them. */
+/* node_info.h - the handlers that describe this node, such as GET /status.  Also declares helpers
+ * with which other handlers write the same JSON fields and alarms. */
 #ifndef API_MONITORING_NODE_INFO_H
 #define API_MONITORING_NODE_INFO_H
 
@@ -27,7 +27,7 @@ const char *info_state_name(enum raft_role role); /* Returns "leader", "follower
 void info_member_id(struct json *out, const char *name, raft_id id);
 void info_member_text(struct json *out, const char *name, const char *text);
 /* Writes the JSON member "cluster_id".  For a recovered or restored cluster, also writes "lineage",
- * which tells the cluster from its predecessor. */
+ * which distinguishes the cluster from the one that it was made from. */
 void info_write_cluster(struct json *out, const struct identity *identity);
 void info_write_leader(struct json *out, const struct call *call, const struct node_status *status,
                        const struct node_cluster *cluster);

@@ -1,10 +1,11 @@
 /* prometheus.c - GET /metrics, which sends the node's metrics in the text format of Prometheus,
- * version 0.0.4.  Series without labels come mostly from the tables in metrics.c, and this file
- * writes the others.
+ * version 0.0.4.  Most series without labels are defined by the tables in metrics.c.  This file
+ * writes the remaining series.
  *
  * Every series exists from the first scrape, even while it is 0, so that rates and alerts notice
- * the first event.  The exception is etcd's rarely used methods, which appear after their first
- * call.  Values that only the leader knows are 0 or NaN on other nodes. */
+ * the first event.  The exception is the series for rarely used methods of etcd's API, which appear
+ * only after the method's first call.  Values that only the leader knows are 0 or NaN on other
+ * nodes. */
 #include "prometheus.h"
 
 #include "../call.h"
@@ -79,7 +80,7 @@ static void put_histogram(FILE *out, const char *name, const char *label, enum m
         fprintf(out, "%s_bucket{%sle=\"%g\"} %" PRIu64 "\n", name, label,
                 (double)bounds[i] * scale_of(unit), histogram_count_up_to(h, bounds[i]));
     fprintf(out, "%s_bucket{%sle=\"+Inf\"} %" PRIu64 "\n", name, label, h->count);
-    /* No label follows in these two lines, so leave out the trailing comma of `label`. */
+    /* In the _sum and _count lines, no "le" label follows `label`, so omit its trailing comma. */
     if (label_size > 0)
         fprintf(out, "%s_sum{%.*s} %.9g\n%s_count{%.*s} %" PRIu64 "\n", name, label_size - 1, label,
                 (double)h->total * scale_of(unit), name, label_size - 1, label, h->count);
@@ -314,8 +315,9 @@ static const char *type_of_method(const char *service, const char *method)
     return streams ? "server_stream" : "unary";
 }
 
-/* Writes the labels of the gRPC method `name` to `out`, with a trailing comma.  Writes "" for a
- * method that is left out of the metrics, because it is rarely used and has not been called yet. */
+/* Writes the Prometheus labels of the gRPC method `name` to `out`, with a trailing comma.  Writes
+ * "" for an uncommon method that has never been called (`started` is 0), because such a method is
+ * left out of the metrics. */
 static void label_method(char *out, size_t size, const char *name, uint64_t started)
 {
     const char *method = strchr(name, '/') + 1;

@@ -26,9 +26,10 @@ void spans_begin(struct call *call)
                  &call->trace, call->trace_parent);
 }
 
-/* Adds a child span for each stage of a write that took `took_us` in all.  The tracer takes times
- * as microseconds before now.  Followers can commit an entry before the leader's own log write has
- * finished, so the "log" span may be cut off at the present moment. */
+/* Adds a child span for each stage of a write.  `took_us` is the duration of the whole write.  The
+ * tracer expects each time as microseconds before now.  The "log" span ends now at the latest,
+ * although the leader's log write may still be running if the followers alone have committed the
+ * entry. */
 static void add_stages(struct tracer *tracer, const struct trace_context *of,
                        const struct write_timing *timing, uint64_t took_us)
 {

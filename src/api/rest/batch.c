@@ -37,8 +37,8 @@ static void write_listed(struct json *out, const struct kv_result *result)
     json_bool(out, "more", result->more);
 }
 
-/* Writes the one key that a get, an append or a pop returns.  The result of a pop that claims a key
- * has the new claim's key first. */
+/* Writes the single item that a get, an append or a pop returns.  A pop with `op->to` also creates
+ * a claim key under that prefix.  Its result then lists the claim key before the item. */
 static void write_item(struct json *out, const struct kv_op *op, const struct kv_result *result)
 {
     struct slice items = result->value;

@@ -63,8 +63,8 @@ static const struct json_member_spec members[MEMBERS] = {
 };
 
 #define BIT(member) (1u << (member))
-/* The bits of a member such as "key" and of its base64 variant "key_b64", which follows it in the
- * enum. */
+/* A mask with the bits of both a JSON member, such as "key", and its base64 variant, such as
+ * "key_b64".  The variant must directly follow the member in the enum. */
 #define EITHER(member) (3u << (member))
 #define CONDITIONS (BIT(MEMBER_IF_REVISION) | BIT(MEMBER_IF_MATCH) | BIT(MEMBER_IF_NONE_MATCH))
 #define EXPIRY (BIT(MEMBER_TTL) | BIT(MEMBER_LEASE))
@@ -106,8 +106,8 @@ static bool has_either(const struct reading *r, unsigned member)
     return r->values[member].present || r->values[member + 1].present;
 }
 
-/* Sets *bytes from a member such as "key" or from its base64 variant "key_b64".  Returns false
- * unless exactly one of the two is present. */
+/* Sets *bytes from a JSON member such as "key", or from its base64 variant "key_b64".  Returns
+ * false unless exactly one of the two is present. */
 static bool read_either(struct reading *r, unsigned member, struct slice *bytes)
 {
     const struct json_value *plain = &r->values[member], *coded = &r->values[member + 1];
@@ -202,9 +202,9 @@ static bool read_number(struct reading *r, struct kv_op *op)
                            PAGE_KEYS_MAX);
 }
 
-/* Reads the members that turn a pop into a claim.  A claim marks the key as taken, with a leased
- * key under the prefix "to", instead of deleting it.  Call this after read_expiry, which sets
- * op->lease. */
+/* Reads the JSON members that turn a pop into a claim.  A claim does not delete the key.  Instead
+ * it marks the key as taken, by creating a leased key under the prefix in the member "to".  Call
+ * this after read_expiry, which sets op->lease. */
 static bool read_claim(struct reading *r, struct kv_op *op)
 {
     static const char hint[] =

@@ -39,8 +39,9 @@ struct txn {
  * into `tree`. */
 bool txn_read(const struct cJSON *tree, struct txn *txn, struct problem *problem);
 
-/* These two name a parsed operation in a response.  The first returns its JSON type, such as "set".
- * The second returns the name of the member that holds its key: "key" or "prefix". */
+/* These two functions describe a parsed operation for a response.  batch_type_name returns the
+ * operation's type as the API spells it, such as "set".  batch_key_member returns the name of the
+ * JSON member that holds the operation's key: "key" or "prefix". */
 const char *batch_type_name(const struct kv_op *op);
 const char *batch_key_member(const struct kv_op *op);
 

@@ -31,10 +31,11 @@ size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key,
 /* Encodes a cursor and writes it as the JSON member "cursor". */
 void cursor_write(struct json *out, uint64_t digest, uint64_t revision, struct slice last_key);
 
-/* Decodes the cursor `text`.  Copies its last key into the buffer `key`, points *after to that
- * copy, and sets *revision to the list's revision.  The buffer needs KEY_SIZE_MAX or text.size
- * bytes, whichever is less.  Returns false, with the error in `problem`, if the cursor is damaged
- * or was made for another `digest`. */
+/* Decodes the cursor `text`.  Copies the last key of the previous page into the buffer `key`,
+ * points *after to that copy, and sets *revision to the list's revision.  The buffer needs
+ * KEY_SIZE_MAX or text.size bytes, whichever is less.  `digest` is the cursor_digest of the current
+ * query.  Returns false, with the error in `problem`, if the cursor is damaged or was made for
+ * another query. */
 bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struct slice *after,
                    uint64_t *revision, struct problem *problem);
 

@@ -28,7 +28,8 @@ struct json_member_spec {
     enum json_type type;
 };
 
-/* One member's value.  The member's enum json_type decides which field is set. */
+/* The value of one member of a JSON object.  The `type` in the member's json_member_spec decides
+ * which field is set. */
 struct json_value {
     bool present;
     /* The text of a JSON_STRING, or the decoded bytes of a JSON_BASE64.  Points into the cJSON
@@ -42,7 +43,8 @@ struct json_value {
     int64_t integer;
     /* The first element of a JSON_ARRAY, or NULL if the array is empty. */
     const struct cJSON *first;
-    /* The unchecked node of a JSON_ANY.  Pass it on to json_read_any or json_read_object. */
+    /* For JSON_ANY, the cJSON item, which has not been validated yet.  Pass it to json_read_any or
+     * json_read_object. */
     const struct cJSON *any;
 };
 

@@ -142,9 +142,10 @@ static void put_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Returns true if the body of a PUT is the value itself, and false if it is JSON that contains the
- * value.  ?raw decides if it is given.  Otherwise application/octet-stream and the text types mean
- * raw.  The form type that `curl -d` sends by default counts as JSON. */
+/* Returns true if the body of a PUT is the raw value, and false if it is JSON that contains the
+ * value.  The query parameter ?raw decides, if present.  Otherwise the Content-Type decides:
+ * application/octet-stream and text/ types mean a raw value.  The form type that `curl -d` sends by
+ * default counts as JSON. */
 static bool body_is_raw(const struct call *call)
 {
     static const char stream[] = "application/octet-stream";
@@ -159,8 +160,8 @@ static bool body_is_raw(const struct call *call)
            strncasecmp(type, "text/", 5) == 0;
 }
 
-/* Sets the problem's hint to two curl commands for a valid PUT.  The commands use the request's own
- * host and URL if those are short and safe to paste into a shell. */
+/* Sets problem->hint to two example curl commands that show a valid PUT.  The commands use the
+ * request's own host and URL if those are short and safe to paste into a shell. */
 static void hint_put_example(const struct call *call, struct problem *problem)
 {
     struct slice target = http_request_target(call->http);

@@ -1,5 +1,5 @@
-/* kv.h - the REST handlers that read, write and delete keys, and the checks of a request that
- * other handlers share with them. */
+/* kv.h - the REST handlers that read, write and delete keys.  It also declares request checks that
+ * other handlers reuse. */
 #ifndef API_REST_KV_H
 #define API_REST_KV_H
 
@@ -23,7 +23,8 @@ void kv_collection_delete(struct call *call);
 /* Returns true if the request's Accept header lists the media type `type`. */
 bool kv_accepts(const struct http_request *request, const char *type);
 /* Sends the error of a failed OP_GET, OP_LIST or call_resolve.  If the requested revision is
- * compacted or in the future, the message names the oldest or the latest revision. */
+ * compacted, the message names the oldest available revision.  If it is in the future, the message
+ * names the latest revision. */
 void kv_fail_read(struct call *call);
 /* Returns false, with the error in `problem`, if the request's body is compressed. */
 bool kv_body_is_plain(const struct call *call, struct problem *problem);

@@ -1,8 +1,8 @@
 /* kv_response.c - writes keys and values as JSON, and sends the response to a GET of one key.
  *
- * That response is JSON or the raw value, with the key's revision as its ETag.  For a key with a
- * lease, the JSON includes the remaining time to live.  Only the leader knows that time, so it
- * takes a second request. */
+ * The response is either JSON or the raw value, and its ETag is the key's revision.  If the key has
+ * a lease, the JSON includes the lease's remaining time to live.  Only the leader knows that time,
+ * so the handler asks for it in a second request. */
 #include "kv_response.h"
 
 #include "../call.h"
@@ -58,8 +58,9 @@ void kv_write_item(struct json *out, const struct kv_item *item, bool with_value
     json_close(out, '}');
 }
 
-/* Writes the array `name` with the page's keys that are text, or with those that are not.  Returns
- * true if the page also has keys of the other kind. */
+/* Writes some of the page's keys as the JSON array `name`: the keys that are text if `wants_text`
+ * is true, and otherwise the binary keys.  Returns true if the page also has keys of the other
+ * kind. */
 static bool write_key_array(struct json *out, const char *name, const struct kv_page *page,
                             bool only_prefixes, bool wants_text)
 {
@@ -143,8 +144,8 @@ static void query_ttl(struct call *call)
     saved->item.value = slice_of(saved->value, op->get.item.value.size);
     slice_copy(saved->value, op->get.item.value);
     op->credential =
-        /* Ask with the node's own authority.  The client may read the key, so it may also know when
-         * the key expires. */
+        /* Query the lease with the node's own credential.  The client may read the key, so it may
+         * also know when the key expires. */
         (struct credential){ .kind = CREDENTIAL_NODE };
     call_prepare(call, OP_KEEPALIVE)->keepalive =
         (struct keepalive_op){ .lease = saved->item.lease, .query_only = true };
@@ -154,7 +155,8 @@ static void query_ttl(struct call *call)
 
 void kv_reply_item(struct call *call)
 {
-    /* A stale read must work without a leader, so it omits the remaining time to live. */
+    /* Only the leader knows the remaining time to live.  A stale read must work without a leader,
+     * so its response omits that time. */
     bool stale = call->parameters.consistency == CONSISTENCY_STALE;
     if (call->op.get.item.lease != 0 && !call->parameters.raw && !stale)
         query_ttl(call);

@@ -52,8 +52,8 @@ static void write_lease(struct json *out, const struct lease_entry *lease)
 }
 
 struct lease_query {
-    /* Each cursor contains this number, so that a cursor of another cluster or lease is
-     * rejected. */
+    /* Identifies the cluster and the lease.  Each paging cursor contains this number, so a cursor
+     * from another cluster or lease is rejected. */
     uint64_t digest;
     uint64_t left_ms;
     /* The page begins after this key, which comes from the request's cursor.  Empty for the first
@@ -150,17 +150,18 @@ static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_m
 static void on_renewed(struct call *call)
 {
     const struct keepalive_op *keepalive = &call->op.keepalive;
-    /* This renewal belongs to a retried grant whose first attempt was applied.  So if the renewal
-     * fails, the error must not claim that nothing was applied. */
+    /* If `replayed` is set, the client has retried a lease grant whose first attempt was applied,
+     * and we renewed that lease.  If the renewal failed, the error must not claim that nothing was
+     * applied. */
     if (call->replayed && call->op.err != ERR_NO_LEASE)
         call->op.outcome = OUTCOME_UNKNOWN;
     if (!call_op_failed(call))
         reply_ttl(call, call->replayed ? 201 : 200, keepalive->lease, keepalive->ttl_ms);
 }
 
-/* Sends the response to POST /leases.  A retry gets the lease of its first attempt, which has
- * already used up part of its time.  The client counts ttl_ms from the retry, so that lease is
- * renewed before the response. */
+/* Sends the response to POST /leases.  A retried request gets the lease that its first attempt
+ * created, and part of that lease's time has already passed.  But the client counts `ttl_ms` from
+ * the retry, so the lease is renewed before the response is sent. */
 static void on_granted(struct call *call)
 {
     struct command command;

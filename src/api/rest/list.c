@@ -20,13 +20,14 @@
 #include <holdfast/statemachine_reads.h>
 
 struct list {
-    /* A checksum of the query.  Each cursor contains it, so a cursor of another list is rejected.
-     */
+    /* A checksum of the query.  Each pagination cursor includes it, so that a cursor from a
+     * different query is rejected. */
     uint64_t digest;
-    /* Holds the range of keys to which the pattern in ?match= narrows the list. */
+    /* The pattern in ?match= narrows the range of keys to list.  This buffer holds the start key
+     * and the end key of the narrowed range. */
     unsigned char bounds[PATTERN_BOUNDS_SIZE];
-    /* Holds the key that is decoded from the request's cursor.  The key is shorter than the
-     * cursor's text, so that text's size is allocated. */
+    /* Holds the key that is decoded from the request's cursor.  The array is allocated with the
+     * length of the cursor's text, which is always longer than the key. */
     unsigned char after[];
 };
 
@@ -67,8 +68,8 @@ static bool check_cursor(const struct list_query *query, struct problem *problem
     struct slice lower, upper;
     list_query_range(query, buf, &lower, &upper);
     if (kv_range_contains(lower, upper, query->after) ||
-        /* With a delimiter, a page may end with a common prefix such as "a/", which sorts before a
-         * lower bound such as "a/b". */
+        /* Also accept a cursor that is a prefix of the lower bound.  With a delimiter, a page may
+         * end with a common prefix such as "a/", which sorts before a lower bound such as "a/b". */
         (query->delimiter.size > 0 && slice_has_prefix(lower, query->after)))
         return true;
     return problem_set(problem, ERR_BAD_REQUEST,

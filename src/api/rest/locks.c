@@ -5,10 +5,10 @@
  * and the queue moves on.  The fencing token is the position in the queue, which is the create
  * revision of the waiter's key.
  *
- * A request's Idempotency-Key is attached to the grant of the lease.  So all attempts of a retried
- * request get the same lease and the same position.  Attempts may run at the same time, so none of
- * them ends the lease while a key is attached to it.  A client withdraws its request by sending it
- * again without ?wait=. */
+ * A request's Idempotency-Key applies to the write that grants the lease.  So all attempts of a
+ * retried request share one lease and one position.  Several attempts may run at once, so an
+ * attempt never ends the shared lease while the waiter's key is still attached to it.  A client
+ * withdraws its request by sending it again without ?wait=. */
 #include "locks.h"
 
 #include "../call.h"
@@ -89,8 +89,8 @@ static void keep_oldest(struct lock_waiter *waiter, const struct kv_item *item)
     lock->oldest[i] = (struct candidate){ item->create_revision, lock_key_lease(item->key) };
 }
 
-/* Reads the key and value of the candidate with this lease, at `revision`, or at the latest
- * revision if that is 0. */
+/* Reads the key and value of the client that holds or awaits the lock with `lease`.  Reads at
+ * `revision`, or at the latest revision if `revision` is 0. */
 static void read_candidate(struct call *call, uint64_t lease, uint64_t revision,
                            void (*finish)(struct call *))
 {
@@ -125,17 +125,19 @@ static void read_holder(struct call *call)
         reply_locked(call);
 }
 
-/* Answers ERR_LOCK_HELD.  First reads the queue and the holder's value, so that the error can name
- * the holder. */
+/* Fails the request with ERR_LOCK_HELD.  First reads the lock's queue and the value that the holder
+ * has stored, so that the error can name the holder. */
 static void refuse(struct call *call)
 {
-    /* The request has left the queue, so a later denial of access has nothing to clean up. */
+    /* The request is no longer in the lock's queue.  So if access is denied during the following
+     * reads, there is nothing to clean up. */
     call->on_denied = NULL;
     lock_queue_scan(call, keep_oldest, read_holder);
 }
 
-/* Ends the waiter's lease in the background and returns true, unless the request has an idempotency
- * key.  With such a key, another attempt of the request may be using the same lease. */
+/* Ends the waiter's lease in the background, and returns true.  If the request has an idempotency
+ * key, does nothing and returns false, because a retry of the request may be using the same
+ * lease. */
 static bool end_unshared_lease(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -161,12 +163,14 @@ static void fail(struct call *call)
 
 static void await_retry(struct call *call);
 
-/* Runs when the time for a retry is over, and deletes the waiter's key unless a retry has written
- * it.  The lease is left to expire, because a later retry may still take the lock with it. */
+/* Runs when the server stops waiting for a disconnected client to retry its lock request.  Deletes
+ * the waiter's key, unless a retry has written the key again.  The lease is not revoked, because a
+ * later retry may still use it to take the lock. */
 static void dequeue_unless_retried(struct call *call)
 {
-    /* The watch was cancelled because the connection has only now been closed, so the client's time
-     * for a retry starts again. */
+    /* This call waits for the client's retry by watching the waiter's key.  If that watch was
+     * cancelled, the client's connection has only just been closed.  Start the wait again, so that
+     * the client gets the full time to retry. */
     if (call->op.cancelled) {
         await_retry(call);
         return;
@@ -175,9 +179,9 @@ static void dequeue_unless_retried(struct call *call)
     call_fail_err(call, ERR_OVERLOADED, CANCELLED);
 }
 
-/* Keeps the place of a disconnected client in the queue for RECONNECT_MS, because the client may
- * retry with its idempotency key.  A retry writes the waiter's key again, so this function watches
- * that key. */
+/* Keeps a disconnected client's place in the lock's queue for RECONNECT_MS, because the client may
+ * retry with the same idempotency key.  A retry rewrites the key that represents the client in the
+ * queue (waiter->key), so this function watches that key. */
 static void await_retry(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
@@ -249,8 +253,9 @@ static void grant_lease(struct call *call)
     call_write(call, command_encode_lease(&lease), on_lease_granted);
 }
 
-/* Continues a request without ?wait= after it has read the queue.  If the lock is held, the request
- * is refused before a lease is granted, so it adds nothing to the Raft log. */
+/* Continues a lock request without ?wait=, after the lock's queue has been read.  If the lock is
+ * held, the request is refused before a lease is granted, so the refusal adds nothing to the Raft
+ * log. */
 static void grant_lease_if_free(struct call *call)
 {
     const struct lock_request *lock = call->ctx;
@@ -260,10 +265,10 @@ static void grant_lease_if_free(struct call *call)
         grant_lease(call);
 }
 
-/* Runs if the node denies one of the steps of taking the lock.  The client may no longer be able to
- * withdraw its request, so the node removes the key or the lease itself.  A 403 names write access
- * to the lock's prefix, which covers all steps, instead of the permission that this one step
- * lacked. */
+/* Called if access is denied at any step of taking the lock.  The client may no longer have the
+ * right to clean up, so the node itself removes the waiter's key or lease.  A 403 response tells
+ * the client that it needs write access to the lock's prefix, because that permission covers every
+ * step. */
 static void on_denied(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -336,9 +341,9 @@ static void reply_state(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Reads the values of the candidates in lock->oldest, one in each round, and then sends the
- * response.  A list with values would be one request, but would also read all other data under the
- * lock's prefix. */
+/* Reads the value of each lock candidate in `lock->oldest`, and then sends the response.  Each call
+ * starts one get, with this function as its callback.  A single list request with values would be
+ * simpler, but would also read unrelated data under the lock's prefix. */
 static void read_values(struct call *call)
 {
     struct lock_request *lock = call->ctx;
@@ -380,8 +385,8 @@ static void reply_released(struct call *call)
         fail_not_held(call);
         return;
     }
-    /* This command ends the lease only if no key is attached to it.  The lease may still have other
-     * keys, such as the other locks of an etcd session. */
+    /* The lock is released, so end its lease, unless keys are still attached to the lease.  For
+     * example, an etcd session may hold other locks with the same lease. */
     if (!call->replayed)
         lock_queue_clean_up(call, command_encode_end_unused_lease(call->parameters.lease));
     json_init_object(&out);
@@ -390,9 +395,9 @@ static void reply_released(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Runs after the candidate's key was read.  If the key is missing and the request has an
- * idempotency key, an earlier attempt may have released the lock.  The write is then submitted
- * anyway, to get that attempt's stored response. */
+/* Runs after the client's key in the lock's queue was read, and deletes that key.  If the key is
+ * missing but the request has an idempotency key, an earlier attempt may have released the lock.
+ * The delete is then submitted anyway, to get the stored response of that attempt. */
 static void release_if_held(struct call *call)
 {
     if (call->op.err != OK && call->op.err != ERR_KEY_NOT_FOUND)

@@ -55,8 +55,8 @@ bool past_read_when(const struct json_value *value, const char *name, struct whe
 
 enum {
     POSITION_BYTES = 8 + 4,
-    /* A page of a prefix's history ends after the node has searched this many bytes of changes,
-     * even if few of them matched. */
+    /* When listing the history of a prefix, the node ends a page after it has searched this many
+     * bytes of changes, even if few of them matched. */
     EXAMINED_BYTES_MAX = 16 * 1024 * 1024,
 };
 

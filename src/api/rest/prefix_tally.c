@@ -13,8 +13,8 @@
 
 struct open_prefix {
     size_t size;
-    /* The running total just before the prefix's first key.  The prefix's own sum is the total at
-     * its end minus this. */
+    /* The running total over all keys, just before this prefix's first key.  Subtracting it from
+     * the running total after the prefix's last key gives the sum for the prefix. */
     struct tally_sum before;
 };
 
@@ -35,10 +35,12 @@ static void rank(struct tally_ranking *ranking, struct slice name, struct tally_
     rows[at] = (struct tally_row){ blob_copy(name), sum, score };
 }
 
-/* Pops and ranks the prefixes that are longer than `size` bytes, because the next key does not have
- * them.  Returns the running total before the first key of the last prefix popped.  If none is
- * popped, returns the total before the latest key.  A new prefix of `size` bytes starts from the
- * returned total. */
+/* Pops the prefixes that are longer than `size` bytes off the stack, because the next key does not
+ * share them, and enters them in the rankings.
+ *
+ * Returns the running total from which a new prefix of `size` bytes must start counting.  That is
+ * the total before the first key of the last popped prefix or, if nothing was popped, the total
+ * before the latest key. */
 static struct tally_sum close_prefixes(struct prefix_tally *tally, size_t size)
 {
     struct tally_sum before = tally->before_last;

@@ -10,7 +10,8 @@
 enum { TALLY_KEYS_MAX = 10 * 1000 * 1000, TALLY_ROWS_MAX = 20 };
 
 struct tally_sum {
-    /* `bytes` counts keys, values and KEY_OVERHEAD for each key, as --quota does. */
+    /* `bytes` is computed as for --quota: the sizes of the keys and values, plus KEY_OVERHEAD per
+     * key. */
     uint64_t keys, bytes;
 };
 

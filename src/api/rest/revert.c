@@ -1,9 +1,9 @@
 /* revert.c - POST /revert restores a key, or all keys with a prefix, to their values at an earlier
  * revision.
  *
- * The handler first translates the member "to" (a revision, a time or an age) into a revision.
- * Then it submits a command with one KV_REVERT operation.  A dry run is a read-only command, which
- * does not enter the Raft log. */
+ * The handler first translates the request's JSON field "to" (a revision, a time or an age) into a
+ * revision.  Then it submits a command with one KV_REVERT operation.  A dry run is a read-only
+ * command, which does not enter the Raft log. */
 #include "revert.h"
 
 #include "../call.h"
@@ -52,7 +52,8 @@ static const char *action_name(enum revert_action action)
     return action == REVERT_DELETE ? "delete" : "skip";
 }
 
-/* Writes the sample of affected keys in a revert's result. */
+/* Writes the array "keys" of the response.  `items` comes from the revert's result, and lists a
+ * limited number of the affected keys. */
 static void write_keys(struct json *out, struct slice items)
 {
     struct slice key;
@@ -74,8 +75,9 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     json_init_object(&out);
     json_u64(&out, "revision", call->op.write.result->revision);
     json_u64(&out, "to", result->reverted_to);
-    /* A retry gets the stored result of its first attempt, for which an age such as "15m" meant an
-     * earlier revision.  `time_ms` is then the time of the wrong revision, so it is omitted. */
+    /* Report `time_ms` only if it belongs to the revision that was restored.  The two can differ in
+     * a retry: the retry gets the stored result of the first attempt, but a relative time such as
+     * "15m" now resolves to a later revision. */
     if (result->reverted_to == reverting->op.as_of)
         reply_write_time(&out, "time", reverting->time_ms);
     json_u64(&out, "put", result->put);
@@ -94,9 +96,9 @@ static void on_revision_examined(struct call *call)
         call_fail_err(call, ERR_OUT_OF_RANGE, "that revision did not exist yet");
 }
 
-/* Reports that a revision in the request is compacted or in the future.  The message must name the
- * oldest or the latest revision, which the write's result lacks.  So this function looks up the
- * offending revision with a read, and reports that read's error. */
+/* Sends the error for a revert that names a compacted or a future revision.  The error message must
+ * give the oldest or the latest revision, but the write's result contains neither.  So this
+ * function submits a read of the offending revision, and sends that read's error instead. */
 static void fail_revision(struct call *call)
 {
     const struct reverting *reverting = call->ctx;
@@ -109,8 +111,8 @@ static void fail_revision(struct call *call)
     call_resolve(call, when, on_revision_examined);
 }
 
-/* Reports ERR_NO_SPACE as not retryable.  Each attempt makes the node read all the old values
- * again, so clients must not retry it automatically. */
+/* Reports ERR_NO_SPACE, and marks it as not retryable.  Each attempt at a revert makes the node
+ * read all the old values again, so clients must not retry automatically. */
 static void fail_no_space(struct call *call)
 {
     struct problem problem;
@@ -141,10 +143,11 @@ static void on_reverted(struct call *call)
         reply_reverted(call, &result->results[0]);
 }
 
-/* Submits the revert once its target revision is known.  If that revision is compacted, the request
- * may still be a retry of a revert that succeeded, and must get its stored result.  So with an
- * idempotency key the revert is submitted anyway, with a target revision that cannot exist and so
- * changes nothing. */
+/* Submits the revert after its target revision has been looked up.
+ *
+ * The target may have been compacted.  If the request has an idempotency key, it could still be a
+ * retry of a successful revert, and must then get the stored result.  So the revert is submitted
+ * anyway, but with NO_SUCH_REVISION as its target, so that it cannot change anything. */
 static void on_target_resolved(struct call *call)
 {
     struct reverting *reverting = call->ctx;

@@ -1,9 +1,9 @@
 /* txn_parser.c - parses the body of POST /txn: the comparisons in "if", and the operations in
  * "then" and "else".
  *
- * Each comparison becomes a KV_GUARD operation, which tests one property of a key (its aspect) with
- * one relation.  So one JSON object may become several: {"key":"a","revision":{"gte":5,"lt":9}}
- * gives one comparison for "gte" and one for "lt". */
+ * Each comparison becomes a KV_GUARD operation, which tests one property (aspect) of a key with one
+ * operator.  So one JSON object may become several guards: {"key":"a","revision":{"gte":5,"lt":9}}
+ * gives one for "gte" and one for "lt". */
 
 #include "../problem.h"
 #include "batch_parser.h"
@@ -49,8 +49,8 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_COUNT] = { "count", JSON_ANY },
 };
 
-/* For each JSON member from MEMBER_VALUE on, the property of the key that it compares, and the JSON
- * type of its operand. */
+/* This table covers the JSON members from MEMBER_VALUE on.  It gives the property of the key that
+ * each member compares, and the JSON type of the member's operand. */
 static const struct {
     enum kv_aspect aspect;
     enum json_type type;
@@ -64,15 +64,16 @@ static const struct {
     [MEMBER_COUNT] = { ASPECT_COUNT, JSON_COUNT },
 };
 
-/* The JSON names of enum kv_relation, in its order from RELATION_EQ on. */
+/* The JSON names of the values of enum kv_relation.  They are in the enum's order, starting at
+ * RELATION_EQ. */
 static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" };
 enum { RELATIONS = sizeof relations / sizeof relations[0] };
 
 struct reading {
     char where[32]; /* The start of each error message, such as "comparison 3: ". */
     struct txn *txn;
-    /* A template with the key and the scope, from which all comparisons of one JSON object are
-     * copied. */
+    /* One JSON object can yield several comparisons.  Each starts as a copy of this template, which
+     * holds their common key and scope. */
     struct kv_op op;
     struct problem *problem;
 };
@@ -103,7 +104,8 @@ static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_rel
     op->relation = relation;
     op->value = value->text;
     op->number = aspect == ASPECT_NUMBER ? (uint64_t)value->integer : value->count;
-    /* Other comparisons hold for a prefix without keys, but a count must be compared with 0. */
+    /* If no key has the prefix, other comparisons automatically hold.  A comparison of the count
+     * must still be evaluated, with a count of 0. */
     if (aspect == ASPECT_COUNT)
         op->holds_if_empty = false;
     return true;

@@ -28,13 +28,14 @@
 
 #include <stdlib.h>
 
-/* The size of one page of keys.  A page is tallied without a pause, so it is small enough not to
- * hold up the event loop. */
+/* The size of one page of keys.  A whole page is counted without returning to the event loop, so
+ * the page must be small. */
 enum { USAGE_PAGE_BYTES = 64 * 1024 };
 
 struct usage {
     struct prefix_tally tally;
-    /* The client's permissions.  They point to the decoded `roles`, which point into `encoded`. */
+    /* The client's permissions.  `rights` points into the decoded `roles`, and `roles` points into
+     * `encoded`. */
     struct auth_rights rights;
     struct auth_role *roles;
     struct auth_list encoded;
@@ -66,8 +67,8 @@ static void write_ranking(struct json *out, const char *name, const struct tally
     json_close(out, ']');
 }
 
-/* Sends the rankings.  If the tally stopped at TALLY_KEYS_MAX keys, `next` is the first key that
- * was not counted.  Otherwise `next` is NULL. */
+/* Sends the totals, and the rankings of the prefixes that use the most.  If counting stopped at
+ * TALLY_KEYS_MAX keys, `next` is the first key that was not counted.  Otherwise `next` is NULL. */
 static void reply(struct call *call, uint64_t revision, const struct slice *next)
 {
     struct usage *usage = call->ctx;
@@ -102,8 +103,8 @@ static bool find_range(struct call *call, struct slice from, struct list_query *
            slice_has_prefix(query->start, query->prefix);
 }
 
-/* Sets up call->op to list the next page, of the current range or of the next readable range.
- * Returns false if all ranges have been read. */
+/* Sets up call->op to list the next page of keys.  If the current range is finished, moves on to
+ * the next range that the client may read.  Returns false if no range is left. */
 static bool advance(struct call *call)
 {
     struct op *op = &call->op;
@@ -113,8 +114,9 @@ static bool advance(struct call *call)
         op_next_page(op);
         return true;
     }
-    /* The range was a single key of the maximum size, so its end is one byte too long to start a
-     * list.  Continue at the next possible key instead. */
+    /* If the finished range was a single key of the maximum size, the range's end is one byte
+     * longer than a valid key, so a list cannot start there.  Start at the next valid key
+     * instead. */
     if (from.size > KEY_SIZE_MAX)
         from = slice_prefix_end(slice_of(from.data, KEY_SIZE_MAX), buf);
     op_read_at(op, kv_view_at(op->read.seen_revision));
@@ -139,16 +141,18 @@ static void on_page(struct call *call)
         reply(call, op->read.seen_revision, NULL);
         return;
     }
-    /* Later pages read at the first page's revision, whose data never changes, so they need no
-     * check with the leader.  They also keep the first page's deadline. */
+    /* The following pages are read at the first page's revision.  The data at that revision never
+     * changes, so these reads need no check with the leader.  They keep the first page's
+     * deadline. */
     op->read.consistency = CONSISTENCY_STALE;
     op->read.max_stale_ms = UINT64_MAX;
     op->at_leader = false;
     call_submit_again(call);
 }
 
-/* Sets usage->rights from `own`, which has the client's token and roles, and may take over the
- * content of `own`.  A list without a token means that the client has full access. */
+/* Sets `usage->rights` from `own`, the list that holds the client's token and roles.  If the list
+ * has no token, the client has full access.  The function may take ownership of the list's
+ * contents, and then leaves `own` empty. */
 static void take_rights(struct usage *usage, struct auth_list *own)
 {
     const struct auth_role *roles[TOKEN_ROLES_MAX] = { auth_root_role() };

@@ -67,8 +67,9 @@ static uint64_t oldest_revision(const struct call *call)
     return call->op.type == OP_WATCH ? call->op.watch.oldest : 0;
 }
 
-/* Makes the node complete the pending watch soon, even without changes.  At shutdown, the
- * completion then ends the stream with a final line. */
+/* Cancels the watch request that is pending in the node, so that the request completes soon even if
+ * no key has changed.  At shutdown, its completion callback then ends the stream with a final
+ * line. */
 static void cancel_op(struct call *call)
 {
     atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
@@ -88,8 +89,8 @@ static void end_stream_with_error(struct call *call, const struct problem *probl
 {
     struct watching *watching = call->ctx;
     struct json error;
-    /* A long poll's body is one JSON document, which cannot take an error at its end.  Break the
-     * connection, so that the client sees that the response is incomplete. */
+    /* A long poll's body is one JSON document, so an error cannot be appended to it.  Break the
+     * connection instead, so that the client sees that the response is incomplete. */
     if (call->parameters.given & PARAM_WAIT) {
         http_stream_abort(watching->stream);
         end_watch(call);
@@ -104,8 +105,8 @@ static void end_stream_with_error(struct call *call, const struct problem *probl
     end_watch(call);
 }
 
-/* Ends the watch with the error in call->op.  If the stream has begun, the error becomes its last
- * line, and otherwise an ordinary error response. */
+/* Ends the watch with the error in `call->op`.  If the response stream has begun, the error is sent
+ * as its last line.  Otherwise the client gets an ordinary error response. */
 static void fail(struct call *call)
 {
     struct problem problem;
@@ -164,8 +165,9 @@ static void on_changes(struct call *call)
         fail(call);
     } else if (changes->size == 0 && watching->partial_revision != 0 &&
                next_revision == watching->partial_revision) {
-        /* The node has searched more of the partly sent revision, and found no change in the range
-         * yet. */
+        /* A large revision has been sent only in part.  The node has searched further in that
+         * revision, but has found no more changes to the watched keys yet.  There is nothing to
+         * send, so ask again. */
         continue_stream(call);
     } else if (changes->size == 0 && watching->partial_revision == 0) {
         send_text(call, watch_format_heartbeat(&watching->format, next_revision - 1, false));
@@ -179,8 +181,9 @@ static void on_changes(struct call *call)
     }
 }
 
-/* Sends one page of the existing keys, for ?initial.  All pages are read at the revision of the
- * first page, and the watch for changes starts right after that revision. */
+/* Sends one page of the existing keys to a client that asked for them with ?initial.  All pages are
+ * read at the revision of the first page, and the watch for changes starts right after that
+ * revision. */
 static void on_listed(struct call *call)
 {
     struct watching *watching = call->ctx;
@@ -191,7 +194,8 @@ static void on_listed(struct call *call)
     }
     uint64_t revision = call->op.read.seen_revision;
     watching->watch.next = kv_view_at(revision);
-    /* The data at a fixed revision never changes, so later pages need no check with the leader. */
+    /* Later pages are read at the first page's revision.  The data at that revision never changes,
+     * so a stale read is enough. */
     call->parameters.consistency = CONSISTENCY_STALE;
     struct blob *text = watch_format_initial(&watching->format, &page->items, revision);
     if (page->more) {
@@ -224,7 +228,8 @@ static void on_poll_part(struct call *call)
     }
 }
 
-/* Takes the watch's next step.  Runs whenever the client is ready for more output. */
+/* Continues the watch's response according to its current stage.  Runs whenever the client is ready
+ * for more output. */
 static void continue_stream(void *arg)
 {
     struct call *call = arg;
@@ -282,9 +287,9 @@ static void begin_stream(struct call *call)
         on_listed(call);
         return;
     }
-    /* The first line must be a heartbeat, which gives the client a position to resume from.  So
-     * pretend that the revision before the first change is partly sent: watch_format_changes then
-     * ends it with a heartbeat. */
+    /* The stream must begin with a heartbeat line, which gives the client a position to resume
+     * from.  watch_format_changes ends a partly sent revision with a heartbeat.  So pretend that
+     * the revision before the first change is partly sent. */
     if (call->op.watch.changes.size > 0)
         watching->partial_revision = watch_revision_at(&call->op.watch.changes, 0) - 1;
     on_changes(call);
@@ -320,8 +325,9 @@ static void on_polled(struct call *call)
     } else if (call->op.watch.changes.size > 0 || watching->watch.next.sub == 0) {
         reply_polled(call);
     } else {
-        /* The wait ended while the node was searching a large revision.  Finish that revision
-         * first, because the client's next request would have to search it from its beginning. */
+        /* The long poll timed out while the node was partway through the changes of a large
+         * revision.  Finish searching that revision before replying.  Otherwise the client's next
+         * request would have to search the revision again from its beginning. */
         watching->watch.no_wait = true;
         call_watch(call, &watching->watch, on_polled);
     }
@@ -331,8 +337,9 @@ static void on_polled(struct call *call)
 
 static void start_watch(struct call *call);
 
-/* Returns true if the client resumes a watch of a different history.  A timeline is an id that
- * changes when a cluster is rebuilt, after which the same revision numbers mean other changes. */
+/* Returns true if the client resumes a watch that began before the cluster was rebuilt.  A rebuild
+ * gives the cluster a new `timeline` id, because the old revision numbers may now refer to
+ * different changes. */
 static bool is_on_other_timeline(const struct call *call)
 {
     return call->parameters.timeline != 0 && call->parameters.timeline != call->node.timeline;
@@ -362,16 +369,16 @@ static void on_caught_up(struct call *call)
                     (unsigned long long)call->node.revision);
 }
 
-/* Runs after the first request to the node, which has checked the client's permission and returned
- * without waiting for changes.  Decides how the response continues. */
+/* Runs when the watch's first request to the node has completed.  That request checks the client's
+ * permission, and does not wait for changes.  This function decides how the response continues. */
 static void on_first_changes(struct call *call)
 {
     struct watching *watching = call->ctx;
     if (call->op.err != OK) {
         fail(call);
     } else if (!has_position(call)) {
-        /* This node may just be lagging.  Let it catch up with the leader before the client's
-         * position is refused. */
+        /* The client wants to resume from a revision that this node does not have.  The node may
+         * just be lagging, so let it catch up with the leader before refusing the watch. */
         call_prepare(call, OP_BARRIER);
         call_submit_linearizable(call, on_caught_up);
     } else if ((call->parameters.given & PARAM_WAIT) == 0) {

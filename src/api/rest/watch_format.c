@@ -19,8 +19,8 @@ static void add_text(struct json *out, const char *text)
 }
 
 /* Opens the JSON object of one line.  For server-sent events, `revision` becomes the event's id,
- * after which a reconnecting browser resumes.  Pass 0 if the client must not resume after this
- * line. */
+ * and a browser that reconnects resumes after that revision.  Pass 0 if this line is not a safe
+ * point from which to resume. */
 static void begin_line(struct json *out, const struct watch_format *format, uint64_t revision)
 {
     if (format->server_sent && revision > 0) {
@@ -95,8 +95,9 @@ static void write_events(struct json *out, const struct watch_format *format,
         write_event(out, format, &change);
 }
 
-/* Writes the members "revision" and "events" for the revision that begins at the offset *at, and
- * advances *at past it.  The caller must close the array "events". */
+/* Writes the JSON members "revision" and "events" for one revision.  Its changes begin at the
+ * offset *at in `changes`, and *at is advanced past them.  The caller must close the array
+ * "events". */
 static void open_revision(struct json *out, const struct watch_format *format,
                           const struct kv_page *changes, size_t *at)
 {

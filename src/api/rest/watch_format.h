@@ -14,27 +14,27 @@ struct watch_format {
     bool server_sent;
     bool previous;  /* If true, each change includes the value that it replaced. */
     bool keys_only; /* If true, changes are sent without their values. */
-    /* The id of the cluster's history, which changes when the cluster is rebuilt.  A client that
-     * resumes sends it back. */
+    /* The id of the cluster's history.  The id changes when the cluster is rebuilt.  A client sends
+     * it back when it resumes a watch. */
     uint64_t timeline;
 };
 
-/* A server-sent event normally has the id REVISION@TIMELINE, from which a browser resumes.  The
- * error event for compacted changes has this id instead.  A browser that reconnects with it gets
- * all current keys first. */
+/* A server-sent event normally has the id REVISION@TIMELINE, which a browser sends back to resume
+ * the watch.  If the requested changes were compacted away, the error event has the id below
+ * instead.  A browser that reconnects with this id first receives all current keys. */
 #define WATCH_ID_LIST_AGAIN "0"
 
 /* Returns the revision of the change at the byte offset `at` in `changes`, or 0 at the end of the
  * page. */
 uint64_t watch_revision_at(const struct kv_page *changes, size_t at);
 
-/* Returns one line for each revision in `changes`.  Revisions before `next_revision` are complete,
- * and the changes of `next_revision` itself continue in a later line.  *partial tracks such a
- * partly sent revision from one call to the next, and is 0 if there is none. */
+/* Formats `changes` as one line per revision.  Revisions before `next_revision` are complete.  If
+ * `changes` ends with a part of `next_revision`, the rest follows in a later call.  Between calls,
+ * *partial holds the number of the partly sent revision, or 0 if there is none. */
 struct blob *watch_format_changes(const struct watch_format *format, const struct kv_page *changes,
                                   uint64_t next_revision, uint64_t *partial);
-/* Returns the line for one page of the existing keys at `revision`, for ?initial.  Returns NULL if
- * the page is empty. */
+/* For a watch with ?initial, returns the line that lists one page of the keys that exist at
+ * `revision`.  Returns NULL if the page is empty. */
 struct blob *watch_format_initial(const struct watch_format *format, const struct kv_page *page,
                                   uint64_t revision);
 /* Returns a line without changes, which tells the client that everything up to `revision` has been
@@ -46,16 +46,17 @@ struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t 
  * that is 0. */
 struct blob *watch_format_end(bool server_sent, struct slice error, enum err err,
                               uint64_t retry_after_s);
-/* Initialises `out` with the response to a long poll, which has the revisions before
- * `next_revision`.  Returns true if the response is complete except for its closing brace.
+/* Initialises `out` with the JSON response to a long poll.  Normally the response covers the
+ * revisions before `next_revision`.  The function then returns true, and the text lacks only its
+ * closing brace.
  *
- * Returns false if `changes` has only the first part of one large revision, `next_revision` itself.
+ * Returns false if `next_revision` is so large a revision that `changes` holds only its first part.
  * The text then stops inside that revision's array of events, and watch_format_poll_part continues
  * it. */
 bool watch_format_poll(struct json *out, const struct watch_format *format,
                        const struct kv_page *changes, uint64_t next_revision);
-/* Returns the text for the next changes of `revision` in a long poll's unfinished response.  With
- * `is_last`, the text also closes the JSON document. */
+/* Returns the text that continues a long poll's response where watch_format_poll stopped, with
+ * further `changes` of `revision`.  With `is_last`, the text also closes the JSON document. */
 struct blob *watch_format_poll_part(const struct watch_format *format,
                                     const struct kv_page *changes, uint64_t revision, bool is_last);
 /* Writes the JSON members of one change, such as "type", "key" and "value", into an open object.

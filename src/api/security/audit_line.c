@@ -41,12 +41,14 @@
 
 enum {
     FULL_LINE_MAX = 2 * 1024 * 1024,
-    /* If a line must shorten its keys (AUDIT_SHORT_KEYS), this many bytes are divided equally among
-     * its operations.  Even in the largest transaction, with 10,240 operations, each gets 153
-     * bytes. */
+    /* When a line has to truncate its keys (AUDIT_SHORT_KEYS), all its keys together get this many
+     * bytes, divided equally among the operations.  Even in the largest transaction, with 10,240
+     * operations, each operation gets 153 bytes. */
     SHARED_KEY_BYTES = 1536 * 1024,
     BRIEF_KEY_BYTES = 128,
-    BRIEF_ITEMS = 8, /* A brief line lists this many operations, or permissions of a role. */
+    /* An AUDIT_BRIEF line lists at most this many operations of a transaction, or permissions of a
+     * role. */
+    BRIEF_ITEMS = 8,
 };
 
 static bool is_refusal(int status)
@@ -64,8 +66,8 @@ static bool is_auditable(const struct call *call, int status)
     const struct route *route = call->route;
     if (status == 401 || status == 403 || call->is_over_limit)
         return true;
-    /* Only POST /watch/cookie sets a cookie and needs an identity.  It is logged because it is how
-     * a browser signs in. */
+    /* This condition matches only POST /watch/cookie.  That request is logged because browsers sign
+     * in with it. */
     if (call->cookie != NULL && route->needs == NEEDS_IDENTITY)
         return true;
     return route != NULL &&
@@ -109,15 +111,16 @@ static bool is_too_long(const struct audit_line *line)
     return line->detail == AUDIT_FULL && json_slice(&line->json).size > FULL_LINE_MAX;
 }
 
-/* Returns the beginning of `key` that fits into line->key_bytes_max, and sets line->cut if that is
- * not the whole key.  The limit counts JSON escapes, because one control character takes six
- * bytes. */
+/* Returns as much of the start of `key` as fits into `line->key_bytes_max`, and sets `line->cut` if
+ * that is not the whole key.  The limit applies to the size after JSON escaping, because one
+ * control character becomes six bytes. */
 static struct slice shorten(struct audit_line *line, struct slice key)
 {
     enum { UTF8_CONTINUATIONS_MAX = 3 };
     const unsigned char *bytes = key.data;
     size_t size = 0, escaped = 0;
-    /* The line will be composed again with shorter keys, so do not let it grow further. */
+    /* If the line is already too long, it will be rebuilt with shorter keys, so add nothing more to
+     * it. */
     if (is_too_long(line))
         return slice_of("", 0);
     while (size < key.size && size < KEY_SIZE_MAX) {
@@ -134,9 +137,9 @@ static struct slice shorten(struct audit_line *line, struct slice key)
     return slice_of(bytes, size);
 }
 
-/* Sets the size limit for the keys of one operation or permission, which has `n_keys` keys.  The
- * line lists `n_items` such items, and each gets an equal share of the bytes.  So a client cannot
- * hide one item by giving long keys to the others. */
+/* Limits how many bytes of each key the audit line shows.  The line lists `n_items` operations or
+ * permissions, and the current item has `n_keys` keys.  Every item gets an equal share of the
+ * bytes, so a client cannot hide one item by giving long keys to the others. */
 static void share_key_bytes(struct audit_line *line, size_t n_items, size_t n_keys)
 {
     if (line->detail == AUDIT_SHORT_KEYS)
@@ -168,12 +171,12 @@ static void write_range(struct audit_line *line, struct slice start, struct slic
 static size_t count_keys(const struct kv_op *op)
 {
     if (op->type == KV_POP && op->to.size > 0)
-        return 4; /* The keys are logged as "prefix", "to", "claim" and "key". */
+        return 4; /* The audit line can have four keys: "prefix", "to", "claim" and "key". */
     return op->scope == SCOPE_RANGE || op->type == KV_APPEND || op->type == KV_POP ? 2 : 1;
 }
 
-/* Logs one operation.  `items` is the operation's result, or empty.  It names the keys that an
- * append has created or a pop has taken. */
+/* Logs one operation.  `items` is the operation's result, and may be empty.  The result supplies
+ * the keys that an append has created or a pop has removed. */
 static void write_operation(struct audit_line *line, const struct kv_op *op, struct slice items)
 {
     struct kv_item item;
@@ -274,12 +277,13 @@ static void write_command(struct audit_line *line, struct call *call)
         return;
     bool is_batch = call->route->class == CLASS_BATCH;
     if (command.type == COMMAND_END_LEASE || command.type == COMMAND_KEEP_LEASE ||
-        /* A retried grant returns the lease of its first attempt, so the id in its own command is
-         * never used. */
+        /* A retried lease grant returns the lease of the first attempt.  The id in the retry's own
+         * command is never used, so do not log it. */
         (command.type == COMMAND_SET_LEASE && !call->replayed))
         audit_lease(line, command.lease.id);
-    /* The revision of etcd's Compact is already logged from its request.  A REST dry run submits no
-     * command, and so logs no revision. */
+    /* Log the revision of a compaction, but only for REST.  For a gRPC call (etcd's Compact), the
+     * revision has already been logged from the request.  A REST dry run submits no command, so it
+     * logs no revision. */
     if (command.type == COMMAND_COMPACT && call->rpc == NULL)
         json_u64(&line->json, "revision", command.revision);
     if (!line->refused)
@@ -298,8 +302,9 @@ static void write_command(struct audit_line *line, struct call *call)
 /* ---- Details from a REST request.  They are read from the HTTP request itself, because the
  * request may have been refused before its handler ran. */
 
-/* Logs `rest`, the variable part of the request's path, under the name that the route's label has
- * in braces.  For example, "PUT /kv/{key}" logs it as "key". */
+/* Logs `rest`, the variable part of the request's path.  The name of the logged field is the word
+ * in braces in the route's label.  For example, with the label "PUT /kv/{key}", the field is
+ * "key". */
 static void write_path(struct audit_line *line, const struct route *route, struct slice rest)
 {
     const char *open = strchr(route->label, '{'), *close = strchr(route->label, '}');
@@ -311,8 +316,8 @@ static void write_path(struct audit_line *line, const struct route *route, struc
         audit_bytes(line, "verb", slice_of(slash + 1, rest.size - size - 1));
         rest.size = size;
     }
-    /* The member "token" already holds the client's own token, so a {token} in the path is logged
-     * as "name". */
+    /* The JSON member "token" already identifies the token that the client authenticated with.  So
+     * a {token} in the path is logged as "name". */
     audit_bytes(line, strcmp(name, "token") == 0 ? "name" : name, rest);
     line->has_lease = strcmp(name, "lease") == 0;
 }
@@ -372,8 +377,9 @@ static void write_subject(struct audit_line *line, struct call *call)
     write_command(line, call);
 }
 
-/* Starts a line with the time and the node's name.  The time comes from the system clock, because
- * the time in the node's cached status may be old on an idle thread or a long stream. */
+/* Starts a line with the time and the node's name.  The time is read from the system clock.  The
+ * cached node status also has a time, but that may be outdated if the thread has been idle, or if
+ * the call is a long-running stream. */
 static void begin_line(struct json *out, const struct call *call)
 {
     char time[TEXT_TIME_MAX];
@@ -441,8 +447,9 @@ static void write_line(struct call *call, int status)
     json_fini(&line.json);
 }
 
-/* Returns false if a refusal must only be counted, because the client has exceeded a rate limit or
- * has recently caused too many refusals. */
+/* Returns true if this refused request may be written to the audit log.  Returns false if the
+ * client has exceeded a rate limit, or has recently been refused too often.  The refusal is then
+ * only counted. */
 static bool may_log_refusal(const struct call *call, uint64_t now_ms)
 {
     struct admission *admission = call->worker->api->config.admission;

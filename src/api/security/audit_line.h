@@ -26,7 +26,8 @@ enum audit_detail {
 struct audit_line {
     struct json json;
     enum audit_detail detail;
-    /* The next key is truncated to this many bytes, counting its JSON escapes. */
+    /* The next key that is added to the line is truncated to this many bytes, measured after JSON
+     * escaping. */
     size_t key_bytes_max;
     /* True if the request's status is 401, 403 or 429. */
     bool refused;

@@ -6,9 +6,10 @@
  * this in the header Origin or Sec-Fetch-Site.
  *
  * In DNS rebinding, the attacker makes the page's own host name resolve to the node's address.  The
- * browser then treats the node as the page's own server, and only the unknown name in the Host
- * header reveals the attack.  Rebinding does not work with TLS, because the browser would refuse
- * the node's certificate.  A rebound page still sends Origin with every method but GET and HEAD. */
+ * browser then treats the node as the page's own server.  A GET or HEAD then reveals the attack
+ * only by the unknown name in its Host header.  Requests with other methods still carry an Origin
+ * header.  Rebinding does not work with TLS, because the browser would refuse the node's
+ * certificate. */
 #include "cross_origin.h"
 
 #include <holdfast/err.h>
@@ -67,8 +68,9 @@ static bool host_is_known(const struct browser_rules *rules, const char *host)
 /* Returns true if the request could be a DNS rebinding attack, so that its Host must be checked. */
 static bool may_be_rebound(const struct browser_headers *headers)
 {
-    /* A proxy may have accepted plain HTTP from the browser, even if it uses TLS to reach this
-     * node. */
+    /* The request counts as TLS only if the browser itself used TLS.  A proxy may accept plain HTTP
+     * from the browser and still use TLS to reach this node, so also check the forwarded
+     * protocol. */
     const char *proto = headers->forwarded_proto;
     bool tls = headers->tls && (proto == NULL || strcasecmp(proto, "https") == 0);
     return !tls && (headers->origin != NULL || !headers->needs_origin);

@@ -23,16 +23,17 @@ struct browser_headers {
     const char *forwarded_proto;         /* X-Forwarded-Proto, in which a proxy names the scheme. */
     bool reads;                          /* True if the method is GET or HEAD. */
     bool tls;
-    /* True if the request is harmless as long as it has no Origin header, so that its Host need not
-     * be checked in that case.  That holds for a POST, to which browsers always add Origin, for a
-     * route without secrets, and for a route that requires a token. */
+    /* True if the Host header needs checking only when the request has an Origin header.  That
+     * applies to etcd's methods, because they use POST, to which browsers always add Origin.  It
+     * also applies to routes that reveal no secrets, and to routes that require a token. */
     bool needs_origin;
 };
 
-/* Returns false if the request comes from a web page of an origin that is not allowed, or names a
- * host that this node does not know and so may be DNS rebinding.  `problem` then has ERR_FORBIDDEN,
- * and names the flag that would allow the request.  Programs such as curl send neither Origin nor
- * Sec-Fetch-Site, so only their Host is checked. */
+/* Returns false if the request comes from a web page whose origin is not allowed.  Also returns
+ * false if its Host header is unknown to this node, which may indicate a DNS rebinding attack.
+ * `problem` is then set to ERR_FORBIDDEN, with a message that names the flag that would allow the
+ * request.  Programs such as curl send neither Origin nor Sec-Fetch-Site, so only their Host is
+ * checked. */
 bool cross_origin_allows_request(const struct browser_rules *rules,
                                  const struct browser_headers *headers, struct problem *problem);
 /* Returns true if the request comes from one of the node's own pages, which means that its Origin

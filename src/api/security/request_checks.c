@@ -172,9 +172,9 @@ static bool read_credential(struct call *call, char *why)
                             why);
 }
 
-/* Handles a denial of a request whose credential was never read, because this node did not yet know
- * that authentication had been enabled.  Reads the credential, resubmits call->op and returns true,
- * if that is possible and safe. */
+/* A request may be denied because this node never read its credential, not knowing yet that
+ * authentication had been enabled.  In that case, if the request is safe to repeat, this function
+ * reads the credential, resubmits `call->op` and returns true. */
 static bool retry_with_credential(struct call *call)
 {
     struct op *op = &call->op;
@@ -200,20 +200,21 @@ static bool admit_anonymous(struct call *call)
 {
     if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
         return false;
-    /* A REST request with a wrong token is refused even on such a route.  The response differs for
-     * a valid token, so it could otherwise be used to guess tokens without a limit.  etcd's Watch
-     * refuses a wrong token in its handler. */
+    /* Although the route allows anonymous clients, a REST request with a wrong token is refused.  A
+     * valid token gets a different response, so an attacker could otherwise use the route to guess
+     * tokens without any limit.  For etcd's Watch, the handler itself refuses a wrong token. */
     if (call->dialect == NULL && http_request_header(call->http, "Authorization") != NULL)
         return false;
     call->is_anonymous = true;
-    /* An address that is blocked for wrong tokens may still use the route anonymously. */
+    /* The client's address may be blocked because it has sent too many wrong tokens.  It may still
+     * use this route anonymously, so clear the refusal. */
     call->is_over_limit = false;
     call->retry_after_s = 0;
     return true;
 }
 
-/* Returns true if the client's address has recently sent many wrong tokens.  A token from such an
- * address is verified against the local state before any handler runs. */
+/* Returns true if the client's address has recently sent many wrong tokens.  For a locked-out
+ * address, call_dispatch verifies each token against the local state before it runs any handler. */
 static bool is_locked_out(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -224,9 +225,10 @@ static bool is_locked_out(struct call *call)
     return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
 }
 
-/* Repeats a denied check of the credential for etcd's Watch, this time against the latest state,
- * and returns true.  The first check used the local state, which may not have a new user yet.  A
- * wrong refusal would be final, because clients do not retry a cancelled watcher. */
+/* If the credential of an etcd Watch call was denied, checks it again against the latest state, and
+ * returns true.  The first check used this node's local state, which may not contain a newly
+ * created user yet.  A wrong refusal would be final, because clients do not retry a cancelled
+ * watcher. */
 static bool retry_with_latest_state(struct call *call)
 {
     if (call->rpc == NULL || call->route->needs != NEEDS_OPTIONAL || call->op.type != OP_STATUS ||
@@ -241,8 +243,8 @@ static bool retry_with_latest_state(struct call *call)
 static void refused(struct call *call)
 {
     struct problem problem;
-    /* The call is a stream whose response has already begun, so its handler must report the
-     * error. */
+    /* Without `call->http`, the call is a stream whose response has already begun.  The stream's
+     * own handler must then report the error. */
     if (call->http == NULL) {
         audit_stream_refusal(call);
         call->finish(call);
@@ -256,8 +258,8 @@ static void refused(struct call *call)
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
-    /* An etcd handler that has already run has consumed its request, so it cannot be run again for
-     * an anonymous client. */
+    /* A route that allows anonymous clients is normally run again without the identity.  That is
+     * impossible for an etcd handler that has already run, because it has consumed its request. */
     bool is_decoded = call->rpc != NULL && call->finish != on_authorized;
     if (!is_decoded && admit_anonymous(call))
         call->route->handle(call);
@@ -292,9 +294,10 @@ static bool identify(struct call *call, struct problem *problem)
     if (!call_may_omit_credential(call))
         return refuse_anonymous(call, problem);
     call->op.credential.kind = CREDENTIAL_UNCHECKED;
-    /* Count the call as one that would be refused without --optional.  /health is not counted,
-     * because it is always answered without a credential.  etcd's Watch has NEEDS_OPTIONAL too, but
-     * its watchers would be refused. */
+    /* Count the call as one that is served only because of --optional.  A REST route with
+     * NEEDS_OPTIONAL, such as /health, is not counted, because it never needs a credential.  etcd's
+     * Watch also has NEEDS_OPTIONAL, but is counted, because its watchers would be refused without
+     * --optional. */
     if (call->route != NULL && (call->route->needs != NEEDS_OPTIONAL || call->dialect != NULL))
         unprotected_calls_begin(call, PROTECTION_AUTH);
     return true;
@@ -325,9 +328,9 @@ bool call_admit(struct call *call, bool origin_ok, struct problem *problem)
     if (call->worker->api->config.admission == NULL || call->is_probe ||
         (call->route != NULL && call->route->needs == NEEDS_PROBE))
         return origin_ok;
-    /* The rate limit is checked even if the request is refused for its credential or its origin,
-     * and the 429 takes precedence.  A request without a valid credential counts against its
-     * address. */
+    /* Check the rate limit even if the request will be refused because of its credential or its
+     * origin.  If the limit is exceeded, status 429 replaces the other error.  A request without a
+     * valid credential counts against the limit of the client's network address. */
     struct problem limit, other;
     bool identified = identify(call, origin_ok ? problem : &other) || admit_anonymous(call);
     call_set_client(call);
@@ -347,7 +350,8 @@ void call_dispatch(struct call *call)
     bool may_do_everything =
         kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE;
     bool needs_no_check = may_do_everything || call->is_anonymous || is_public_route(call);
-    /* With NEEDS_KEYS, the node checks the credential as part of the handler's own request. */
+    /* A route with NEEDS_KEYS needs no separate check here.  The node checks the credential when it
+     * executes the read or write that the handler submits. */
     if (needs_no_check || (needs == NEEDS_KEYS && !is_locked_out(call))) {
         call->route->handle(call);
         return;

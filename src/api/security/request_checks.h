@@ -15,23 +15,23 @@ struct call;
 /* Reads the client's credential and applies the rate limits.  Returns false if the request must be
  * refused, with the error (401 or 429) in `problem`.
  *
- * If `origin_ok` is false, the caller has already put its refusal of a web page's request into
- * `problem`.  The function then returns false, and replaces that error only if a rate limit is
- * exceeded too. */
+ * `origin_ok` is false if the caller has already refused the request because it comes from a web
+ * page that is not allowed, and has put that error into `problem`.  The function then always
+ * returns false.  It replaces the caller's error only if a rate limit is exceeded too. */
 bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
-/* Parses a token that has no "Bearer " in front into `credential`.  Returns false, with the reason
- * in `why`, if the token is malformed or is an expired login token. */
+/* Parses a bare token, without the "Bearer " prefix, into `credential`.  Returns false, with the
+ * reason in `why`, if the token is malformed or is an expired login token. */
 bool call_parse_token(const struct call *call, const char *token, struct credential *credential,
                       char *why);
-/* Fills `problem` with the identity or permission that the client lacks, after the node has denied
- * call->op. */
+/* Call after the node has denied `call->op`.  Fills `problem` with an error that says which
+ * identity or permission the client lacks. */
 void call_explain_denial(const struct call *call, struct problem *problem);
 /* Runs the handler of the call's route if the client has the permission that the route needs.
  * Otherwise answers 401 or 403. */
 void call_dispatch(struct call *call);
-/* Logs a warning with `advice` about a request that was refused only because of a secure default
- * setting.  Many clients retry without showing the error, so the operator may see it only here.
- * Each worker logs each kind at most once a minute. */
+/* Logs a warning with `advice` when a request was refused only because of a secure default setting.
+ * Many clients retry without showing the error, so the log may be the only place where the operator
+ * sees it.  Each worker thread logs each `kind` at most once a minute. */
 void call_log_default_refusal(const struct call *call, enum default_refusal kind,
                               const char *advice);
 

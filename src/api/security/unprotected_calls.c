@@ -1,6 +1,8 @@
-/* unprotected_calls.c - counts the requests that arrive without TLS or without a credential, while
- * --optional allows that.  A client with a long watch sends no further requests, but would still
- * break if the protection became mandatory.  So calls that are still open are counted too. */
+/* unprotected_calls.c - counts the requests that lack TLS or a credential, and are served only
+ * because of --optional.
+ *
+ * The calls that are still open are counted as well as the total.  A client with a long watch sends
+ * no new requests, but it would still break if TLS or a credential became mandatory. */
 #include "unprotected_calls.h"
 
 #include "../call.h"

@@ -36,9 +36,11 @@
 enum { VALUE_MAX = BASE64_ENCODED_SIZE(SEALED_TOKEN_MAX), ATTRIBUTES_MAX = 128 };
 enum { COOKIE_NAME_MAX = 32 };
 
-/* Writes the cookie's name to `out`, and returns `out`.  The name depends on the page's origin, so
- * that two web applications neither share nor overwrite each other's cookie.  The node's own pages
- * send Origin with a POST but not with a GET, so their origin always counts as "". */
+/* Writes the cookie's name to `out`, and returns `out`.  The name depends on the web page's origin,
+ * so that two web applications neither share nor overwrite each other's cookie.
+ *
+ * For pages that this node serves itself, a browser sends Origin with a POST but not with a GET.
+ * To get the same name for both, the origin of those pages always counts as "". */
 static const char *name_for(const struct http_request *request, char out[COOKIE_NAME_MAX])
 {
     const char *origin = http_request_header(request, "Origin");
@@ -61,8 +63,9 @@ static void reply_cookie(struct call *call, struct slice sealed_token)
     char name[COOKIE_NAME_MAX], value[VALUE_MAX], cookie[VALUE_MAX + ATTRIBUTES_MAX];
     struct json out;
     int size = (int)base64_encode(BASE64_URL, sealed_token, value);
-    /* For a page on another site, browsers accept only a partitioned cookie, which requires TLS.
-     * So without TLS, the cookie works only for pages on the node's own site. */
+    /* If the web page comes from another site than the node, browsers accept only a cookie with the
+     * attribute Partitioned, which requires TLS.  So without TLS, the cookie works only for pages
+     * on the node's own site. */
     snprintf(cookie, sizeof cookie, "%s=%.*s; HttpOnly; %s%s", name_for(call->http, name), size,
              value, tls ? "Secure; SameSite=None; Partitioned" : "SameSite=Strict",
              size == 0 ? "; Max-Age=0" : "");

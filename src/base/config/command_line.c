@@ -9,7 +9,8 @@
 #include <stdarg.h>
 #include <string.h>
 
-/* A longer message would be cut off anyway, because a log line has at most this many bytes. */
+/* The size of the buffer for a failure message.  It equals the maximum size of a log line, so a
+ * longer message would be cut off anyway. */
 enum { FAILURE_MAX = 4096 };
 
 int command_fail(int status, const char *format, ...)

@@ -174,9 +174,9 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
         found = flag;
         n++;
     }
-    /* No flag has exactly this name, so accept it as an abbreviation if exactly one flag begins
-     * with it.  A name that is itself a flag elsewhere is never an abbreviation: a user who types
-     * --to does not mean --token-file. */
+    /* No flag has exactly this name, so accept the name as an abbreviation if exactly one flag
+     * begins with it.  But refuse a name that translate() knows as a flag of etcdctl or of another
+     * subcommand: a user who types --to does not mean --token-file. */
     return n == 1 && !found->needs_full_name && translate(name, size) == NULL ? found : NULL;
 }
 
@@ -307,8 +307,8 @@ static size_t write_flag(const struct flag *flag, char out[HELP_FLAG_MAX])
                             flag->argument != NULL ? flag->argument : "");
 }
 
-/* Prints `text` and a newline, starting at the column `indent`, where the cursor must be.  Lines
- * are broken between words to fit into HELP_COLUMNS, and continue at the same column. */
+/* Prints `text` and a newline.  The output must already be at the column `indent`.  Lines are
+ * broken between words to fit into HELP_COLUMNS, and each further line is indented to `indent`. */
 static void print_wrapped(FILE *out, const char *text, size_t indent)
 {
     size_t column = indent;
@@ -332,7 +332,7 @@ static void print_wrapped(FILE *out, const char *text, size_t indent)
     fputc('\n', out);
 }
 
-/* Prints the help of one flag.  `width` is that of the column with the flags' names. */
+/* Prints the help of one flag.  `width` is the width of the column of flag names. */
 static void print_flag(FILE *out, const struct flag *flag, size_t width)
 {
     char name[HELP_FLAG_MAX], help[HELP_TEXT_MAX];

@@ -89,8 +89,9 @@ bool value_duration_range(const char *text, uint64_t min_ms, uint64_t max_ms, ui
     const char *high = text[size] == '-' ? text + size + 1 : text + size;
     const char *unit = high + strspn(high, number);
     if (strspn(text, number) < size || strpbrk(unit, number) != NULL)
-        /* In "150-300ms", the first number borrows the unit of the second.  It borrows nothing if
-         * it has a unit of its own, or if the second duration has several units, as in "1m30s". */
+        /* Normally the first number takes the unit of the second, as in "150-300ms".  It does not
+         * if it has a unit of its own, or if the second duration has several units, as in
+         * "1m30s". */
         unit = "";
     if (snprintf(low, sizeof low, "%.*s%s", (int)size, text, unit) >= (int)sizeof low ||
         !text_read_duration(slice_text(low), low_ms) ||
@@ -300,8 +301,7 @@ bool value_discover(const char *text, struct discover_source *out, char *why)
 const char *nearest_word(const char *word, const char *const *words, size_t n)
 {
     const char *nearest = NULL;
-    /* Allow about one edit for every four letters.  A word that differs more is probably no
-     * typo. */
+    /* Allow about one edit for every four letters.  A larger difference is probably not a typo. */
     size_t best = (strlen(word) + 2) / 4;
     for (size_t i = 0; i < n; i++) {
         size_t distance = text_distance(slice_text(word), slice_text(words[i]));

@@ -186,10 +186,10 @@ static bool is_plain(unsigned char c)
 
 /* Checks 16 bytes at a time with vector instructions, and the remaining bytes one by one.
  *
- * One comparison finds control characters, the quote and non-ASCII bytes together.  As signed
- * numbers, non-ASCII bytes are negative, and so are less than the space (0x20).  XOR with 2 swaps
- * the quote (0x22) with the space, and keeps control characters below 0x20.  So (c ^ 2) <= ' '
- * holds for exactly these bytes.  Only the backslash needs a second comparison. */
+ * The single test (c ^ 2) <= ' ' finds exactly the control characters, the quote and the non-ASCII
+ * bytes.  XOR with 2 swaps the quote (0x22) with the space (0x20), and keeps control characters
+ * below 0x20.  Non-ASCII bytes pass the test because they are negative as signed numbers.  Only the
+ * backslash needs a second comparison. */
 size_t json_plain_prefix(const unsigned char *bytes, size_t size)
 {
     signed char __attribute__((vector_size(16))) block;

@@ -64,7 +64,7 @@ const char *text_time(uint64_t ms, char out[TEXT_TIME_MAX])
     time_t seconds = (time_t)(ms / 1000);
     if (ms / 1000 > LAST_SECOND_OF_9999 || gmtime_r(&seconds, &parts) == NULL ||
         strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &parts) == 0)
-        /* A time after the year 9999 has no such date format, so print the raw milliseconds. */
+        /* This date format cannot express a year after 9999, so print the raw milliseconds. */
         snprintf(out, TEXT_TIME_MAX, "%" PRIu64 "ms", ms);
     else
         snprintf(out, TEXT_TIME_MAX, "%s.%03uZ", text, (unsigned)(ms % 1000));

@@ -1,4 +1,5 @@
-/* bench.c - holdfast bench: runs a workload against a cluster, from its flags to its result.
+/* bench.c - the command `holdfast bench`: parses the flags, runs a workload against a cluster, and
+ * prints the result.
  *
  * A run has three phases: it creates the keys if the workload reads them, sends the load, and
  * deletes the keys that it wrote.  After an interrupt, the command still prints the result so far
@@ -230,9 +231,9 @@ static int check_plan(struct bench *bench)
     return COMMAND_OK;
 }
 
-/* Refuses to run if keys with the prefix exist, unless --force was given.  Returns the exit status.
- * On the way, holdfast_info learns all members, which later become the endpoints of the benchmark's
- * clients. */
+/* Refuses to run the benchmark if keys with its prefix already exist, unless --force was given.
+ * Returns the exit status.  As a side effect, the call of holdfast_info tells the handle about all
+ * members, which later become the endpoints of the benchmark's clients. */
 static int check_prefix(const struct bench *bench, struct session *session)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;

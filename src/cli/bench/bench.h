@@ -30,10 +30,11 @@ struct bench {
     /* True if --force was given, so the prefix may also contain keys that are not ours. */
     bool forced;
     bool interrupted;
-    /* How many keys were created for a read load before the measurement, and how long that took. */
+    /* A read benchmark creates its keys before it starts measuring.  These fields say how many keys
+     * it created, and how long that took. */
     uint64_t keys_created, preload_us;
-    /* The revision at which all of those keys exist.  Each client waits until its node has applied
-     * this revision. */
+    /* The revision at which all `keys_created` keys exist.  Each client waits until its node has
+     * applied this revision. */
     uint64_t preload_revision;
     uint64_t deleted;
 };

@@ -28,8 +28,8 @@ enum {
     /* The file descriptors that one client needs: for connections to two nodes, and for libcurl's
      * own polling. */
     CLIENT_DESCRIPTORS = 6,
-    /* An upper bound on the bytes of JSON syntax around a batch, and also around each of its
-     * operations. */
+    /* An upper bound on the bytes of JSON syntax that enclose a batch.  The same bound applies to
+     * each operation in the batch. */
     JSON_OF_BATCH = 64,
     JSON_OF_BYTE = 6, /* One byte of a key can take this many bytes in JSON, as in \u0001. */
 };
@@ -40,7 +40,8 @@ enum {
  * which can compute any position of its sequence directly, so the threads share no state. */
 static uint64_t random_at(const struct bench_plan *plan, uint64_t request, uint64_t i)
 {
-    /* Each request owns one position for each possible operation, and one for bench_is_read. */
+    /* Each request has its own range of positions in the random sequence: one for each possible
+     * operation, and one for bench_is_read. */
     const uint64_t positions_per_request = BATCH_OPS_ORDINARY + 1;
     uint64_t position = request * positions_per_request + i + 1;
     uint64_t x = plan->seed + position * 0x9e3779b97f4a7c15u;
@@ -61,8 +62,9 @@ uint64_t bench_key_number(const struct bench_plan *plan, uint64_t request, uint6
     return random_at(plan, request, i) % plan->keys;
 }
 
-/* The products in these two functions fit into 64 bits.  The longest run, a week at a million
- * requests per second, has fewer than 2^40 requests, and a million is less than 2^20. */
+/* The multiplications in bench_due_us and bench_due_before cannot overflow 64 bits.  The longest
+ * run, a week at a million requests per second, has fewer than 2^40 requests, and a million is less
+ * than 2^20. */
 uint64_t bench_due_us(const struct bench_plan *plan, uint64_t request)
 {
     return request * 1000000 / plan->rate;
@@ -150,9 +152,9 @@ struct client {
     pthread_t thread;
 };
 
-/* Counts a failed request in the group for its outcome and error.  The first result of each group
- * is kept as an example, and NULL is returned.  Any other result is returned for the caller to
- * free. */
+/* Counts a failed request.  Failures are grouped by outcome and error, and each group keeps its
+ * first result as an example.  Returns NULL if `result` was kept.  Otherwise returns `result`,
+ * which the caller frees. */
 static struct holdfast_result *count_failure(struct bench_result *counts,
                                              struct holdfast_result *result)
 {
@@ -161,7 +163,7 @@ static struct holdfast_result *count_failure(struct bench_result *counts,
     while (i < counts->n_failures && (counts->failures[i].first->outcome != result->outcome ||
                                       counts->failures[i].first->error != result->error))
         i++;
-    if (i == BENCH_FAILURES_MAX) /* No room for another group, so count it in the last one. */
+    if (i == BENCH_FAILURES_MAX) /* The table is full, so count the failure in its last entry. */
         i--;
     counts->failures[i].requests++;
     if (i < counts->n_failures)
@@ -227,10 +229,9 @@ static bool next_request(struct load *load, uint64_t *request, uint64_t *due_us)
     return has_request;
 }
 
-/* Connects this client and finds the leader, so that setup is not measured.  It also waits until
- * the client's node has the keys that were created in advance, because stale reads would fail
- * otherwise.  It then waits for all other clients.  Returns false if the load was stopped before it
- * began. */
+/* Prepares a client, so that its setup is not measured.  Connects, finds the leader, and waits
+ * until the client's node has the preloaded keys, because stale reads would fail without them.
+ * Then waits for all other clients.  Returns false if the benchmark was stopped before it began. */
 static bool warm_up(struct client *client)
 {
     struct load *load = client->load;
@@ -363,8 +364,8 @@ bool bench_run(struct bench *bench, struct session *session, bench_progress_fn *
     pthread_cond_init(&load.changed, &attributes);
     pthread_condattr_destroy(&attributes);
     uint64_t started = start_clients(&load, clients, session);
-    /* Not all clients have started.  Those that have are waiting for the others, so end the load to
-     * release them. */
+    /* If some client threads could not be started, the others would wait for them forever.  End the
+     * run to release the waiting threads. */
     if (started < n) {
         pthread_mutex_lock(&load.mutex);
         load.running -= n - started;

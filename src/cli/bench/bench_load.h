@@ -1,7 +1,7 @@
-/* bench_load.h - the requests of a load, and the client threads that send them.
+/* bench_load.h - generates a benchmark's requests, and runs the client threads that send them.
  *
- * The requests are numbered.  Each one depends only on the plan and on its number, not on which
- * client sends it or when.  So the same seed repeats the same load. */
+ * The requests are numbered.  Each request depends only on the benchmark's settings and on its
+ * number, not on which client sends it or when.  So the same seed produces the same requests. */
 #ifndef CLI_BENCH_BENCH_LOAD_H
 #define CLI_BENCH_BENCH_LOAD_H
 
@@ -24,8 +24,8 @@ uint64_t bench_due_before(const struct bench_plan *plan, uint64_t us);
 /* Returns how many keys one batch may write without exceeding a node's default limits, and at least
  * 1. */
 uint64_t bench_batch_max(const struct bench *bench);
-/* Sets or deletes, according to `type`, the keys with the `n` given numbers in one batch.  The
- * caller frees the result. */
+/* Sends one batch that sets or deletes `n` keys, depending on `type`.  `numbers` identifies the
+ * keys.  The caller frees the result. */
 struct holdfast_result *bench_send_batch(struct holdfast *db, struct bench *bench,
                                          const uint32_t *numbers, size_t n,
                                          enum holdfast_op_type type);
@@ -33,7 +33,8 @@ struct holdfast_result *bench_send_batch(struct holdfast *db, struct bench *benc
 struct bench_result {
     struct histogram reads, writes; /* The latencies of the successful requests, in microseconds. */
     uint64_t failed, retries, sets;
-    uint64_t elapsed_us; /* How long the load has run, or 0 if it has not begun. */
+    /* How long the benchmark has been sending requests, or 0 if it has not begun. */
+    uint64_t elapsed_us;
     /* With --rate, the number of requests that were due but were never sent, because all clients
      * were busy. */
     uint64_t unsent;

@@ -54,8 +54,8 @@ struct demo {
  * demo_interrupted. */
 
 /* Initializes `demo`, creates its directory (a temporary one if `dir` is NULL), and chooses the
- * ports.  It takes the ports of an earlier run in that directory, or else those from 8001 and 9001
- * on, or else any free ports. */
+ * ports.  The first choice is the ports that an earlier run in this directory used.  The second is
+ * consecutive ports starting at 8001 and at 9001, and the last is any free ports. */
 bool demo_open(struct demo *demo, const char *dir, unsigned n_nodes);
 /* Routes the connections between the nodes through a relay that can cut them.  Call it before the
  * nodes start. */

@@ -75,9 +75,10 @@ static bool contains(struct evbuffer *input, const char *text)
     return evbuffer_search(input, text, strlen(text), NULL).pos >= 0;
 }
 
-/* Returns the node that the Raft-Addr header in `input` names, or NULL if more bytes are needed.
- * For a caller from outside the demo, it returns the called node itself, because a node's link to
- * itself is never cut. */
+/* Returns the demo node that opened this connection, according to the Raft-Addr header in `input`.
+ * Returns NULL if more bytes are needed.  For a connection from outside the demo, returns the
+ * destination node.  That keeps the connection open, because the demo never cuts a node off from
+ * itself. */
 static const struct demo_node *find_caller(const struct relay *relay, struct evbuffer *input)
 {
     const struct demo *demo = relay->network->demo;
@@ -231,8 +232,8 @@ void demo_network_free(struct demo_network *network)
             if (network->ports[i].listeners[j] != NULL)
                 evconnlistener_free(network->ports[i].listeners[j]);
     if (network->base != NULL) {
-        /* Run the pending deferred callbacks, because they hold references that keep the freed
-         * bufferevents allocated. */
+        /* Run libevent's deferred callbacks one last time.  They hold references to bufferevents
+         * that we have freed, whose memory would otherwise leak. */
         event_base_loop(network->base, EVLOOP_NONBLOCK);
         event_base_free(network->base);
     }

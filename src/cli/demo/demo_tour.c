@@ -1,5 +1,5 @@
-/* demo_tour.c - `holdfast demo --tour`: shows that nothing is lost when the leader is killed, and
- * fails if something is. */
+/* demo_tour.c - `holdfast demo --tour` kills the leader to show that no data is lost.  The command
+ * fails if any data is lost. */
 #include <holdfast/client.h>
 #include <holdfast/clock.h>
 

@@ -60,8 +60,8 @@ static int export_cluster(struct session *session, struct holdfast_bytes prefix,
     /* The cursor is copied out of its page, so that the page can be freed before the next one is
      * fetched. */
     struct blob *cursor = NULL;
-    /* With --output=json, an error would be printed to standard output and become a line of the
-     * export. */
+    /* Turn off --output=json, which would print an error to standard output, where it would become
+     * a line of the export. */
     session->flags.json = false;
     range.prefix = prefix;
     do {

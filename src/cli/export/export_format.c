@@ -1,6 +1,8 @@
-/* export_format.c - writes and parses the lines of an export, whose format export_format.h shows.
- * The parser refuses unknown members, because ignoring a misspelled "ttl_ms" would import an
- * expiring key as a permanent one. */
+/* export_format.c - writes and parses the lines of an export file.  export_format.h describes the
+ * format.
+ *
+ * The parser refuses unknown JSON members.  If it ignored a misspelled "ttl_ms", an expiring key
+ * would be imported as a permanent one. */
 #include "export_format.h"
 
 #include <holdfast/base64.h>
@@ -183,9 +185,9 @@ static bool parse(struct export_reader *reader, struct slice line, cJSON *member
     return true;
 }
 
-/* Reads a key or a value of `min` to `max` bytes into *out.  `which` is KEY or VALUE, and the
- * base64 form is at index `which + 1`.  Exactly one of the two forms must be present.  Returns
- * false with a message in `why`. */
+/* Reads a key or a value of `min` to `max` bytes into *out.  `which` is KEY or VALUE.
+ * members[which] is the plain form, and members[which + 1] is the base64 form.  Exactly one of the
+ * two must be present.  On failure, returns false with a message in `why`. */
 static bool read_bytes(cJSON *const *members, int which, size_t min, size_t max, struct slice *out,
                        char *why)
 {

@@ -1,15 +1,16 @@
-/* import_batches.c - writes the keys of an export to a cluster.  Each of a few threads takes the
- * next keys from the file, and sends them as one transaction.
+/* import_batches.c - writes the keys of an export to a cluster.  Several threads each take the next
+ * keys from the file and send them as one transaction.
  *
- * Each lease of the export is replaced by a new one.  That lease is granted only when its first key
- * is written, because its time runs from then on.  If it expires before its last key is written,
- * the remaining keys get another lease.
+ * Each lease in the export is replaced by a new lease.  The new lease starts to run out as soon as
+ * it is granted, so it is granted only when its first key is written.  If it expires before its
+ * last key is written, the remaining keys get another lease.
  *
- * A key with a lease may be a lock.  Its holder only renews the lease, and would not notice that
- * the key has changed.  So an imported key with a lease never replaces an existing key, and an
- * existing key that expires is never replaced.  The keys by which clients queue for a lock
- * (lock_key.h) are not imported at all, because they would block that queue for a client that does
- * not exist. */
+ * A key with a lease may be a lock.  The lock's holder only renews the lease, and would not notice
+ * if the key were overwritten.  So the import does not overwrite an existing key if either that key
+ * or the imported key expires.
+ *
+ * Clients queue for a lock by writing special keys (lock_key.h).  Those keys are not imported,
+ * because they would block the queue on behalf of a client that does not exist. */
 #include "import_batches.h"
 
 #include <holdfast/json_tree.h>
@@ -30,13 +31,12 @@
 
 enum {
     THREADS = 4,
-    /* Each key takes two of a transaction's slots: one for its write, and one for its
-     * comparison. */
+    /* Each key takes two operations of a transaction: a comparison and a write. */
     BATCH_KEYS = BATCH_OPS_ORDINARY / 2,
     /* A batch of this size is accepted even with the smallest --max-request-size. */
     BATCH_BYTES = 512 * 1024,
-    /* The most leases in one batch.  They are granted one by one before the batch is sent, and the
-     * first must not expire meanwhile. */
+    /* The most leases in one batch.  The leases are granted one by one before the batch is sent.
+     * With too many, the first lease could expire before then. */
     BATCH_LEASES = 32,
     /* If the export has a larger value than this, only one thread writes, so that several large
      * values are not in flight at once. */
@@ -73,8 +73,9 @@ struct batch {
     unsigned char *bytes; /* Holds the keys and values that `ops` points to. */
     size_t size, capacity;
     struct new_lease *leases[BATCH_LEASES];
-    /* Copies of the ids in `leases`, which `ops` points to.  The batch is sent without the mutex,
-     * and another thread may replace a shared id meanwhile. */
+    /* Copies of the lease ids in `leases`.  `ops` points to these copies, because the batch is sent
+     * without holding the mutex, and another thread may replace the id of a shared lease
+     * meanwhile. */
     char ids[BATCH_LEASES][LEASE_TEXT];
     size_t n_leases;
 };
@@ -179,8 +180,8 @@ static struct holdfast_bytes add_bytes(struct batch *batch, struct slice bytes)
     return holdfast_bytes(at, bytes.size);
 }
 
-/* Adds a key of the export to the batch, or skips it if it is a place in a lock's queue.  Returns
- * false if the batch is full.  An empty batch accepts a key of any size. */
+/* Adds a key of the export to the batch.  Skips a key that represents a client holding or waiting
+ * for a lock.  Returns false if the batch is full.  An empty batch accepts a key of any size. */
 static bool add_item(struct importer *importer, struct batch *batch, const struct export_item *item)
 {
     size_t size = item->key.size + item->value.size;
@@ -221,9 +222,10 @@ static bool fill(struct importer *importer, struct batch *batch)
 
 /* ---- sending */
 
-/* Writes one large key with a put instead of a transaction.  A put's only condition is the key's
- * revision, so this function first reads whether the existing key may be replaced.  The put then
- * requires the revision that was read, or else that the key is absent. */
+/* Writes one large key with a put instead of a transaction.  An existing key may be replaced only
+ * if neither it nor the new key has a lease, but a put can check only the key's revision.  So look
+ * the key up first.  If it may be replaced, the put requires the revision that was found.
+ * Otherwise the put requires that the key is absent. */
 static struct holdfast_result *send_put(const struct importer *importer,
                                         const struct holdfast_op *op)
 {
@@ -245,8 +247,9 @@ static struct holdfast_result *send_put(const struct importer *importer,
     return holdfast_put(importer->db, op->key, op->value, &call);
 }
 
-/* Returns true if the batch is one oversized key, which must be sent as a put.  In a transaction,
- * the key counts towards the request's size limit too, so the largest values would not fit. */
+/* Returns true if the batch holds a single oversized key-value pair, which must be sent as a put.
+ * The size limit of a transaction covers the key as well as the value, so the largest values would
+ * not fit in a transaction. */
 static bool needs_put(const struct batch *batch)
 {
     return batch->size > BATCH_BYTES;
@@ -281,9 +284,9 @@ static struct holdfast_result *write_part(struct importer *importer, struct batc
     return NULL;
 }
 
-/* Writes the `n` keys of the batch from index `first` on.  A single key that must not be replaced
- * makes the whole transaction fail.  In that case, the two halves are written separately, until
- * that key is alone and can be skipped. */
+/* Writes `n` keys of the batch, starting at index `first`.  If one of the keys already exists and
+ * must not be replaced, the whole transaction fails.  The function then writes each half
+ * separately, and keeps splitting until that key is alone and can be skipped. */
 static void write_batch(struct importer *importer, struct batch *batch, size_t first, size_t n)
 {
     struct import_outcome *outcome = &importer->outcome;
@@ -326,9 +329,9 @@ static void *write_batches(void *arg)
     return NULL;
 }
 
-/* Tests whether the cluster accepts a value of `size` bytes, without writing anything: it sends a
- * put whose condition can never hold.  Returns NULL if only that condition failed, and otherwise
- * the error. */
+/* Tests whether the cluster accepts a value of `size` bytes.  It sends a put whose condition can
+ * never hold, so nothing is written.  Returns NULL if the size is accepted, and otherwise the
+ * failed result. */
 static struct holdfast_result *check_size(struct holdfast *db, struct holdfast_call never,
                                           const struct blob *key, size_t size)
 {

@@ -7,7 +7,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/client.h>
 
-/* What the first pass over the export, which verifies it, has found out for the second pass. */
+/* An import reads the export file twice.  The first pass verifies the file, and collects these
+ * facts for the second pass. */
 struct import_plan {
     uint64_t count;
     size_t largest_value;
@@ -19,8 +20,8 @@ struct import_plan {
 };
 
 struct import_outcome {
-    /* The counts of written keys, skipped keys and leases, and the highest revision of a write.
-     * After a failure, they cover the work up to that point. */
+    /* The number of keys written, of keys skipped, and of leases.  `revision` is the highest
+     * revision of any write.  After a failure, these fields describe the work done before it. */
     uint64_t keys, skipped, leases, revision;
     /* The first request that failed, or NULL.  The caller frees it. */
     struct holdfast_result *failure;

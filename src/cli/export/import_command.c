@@ -32,10 +32,10 @@ enum { WRITE_TIMEOUT_MS = 30 * 1000, KEYS_PER_PROGRESS = 1024 };
 
 struct input {
     const char *name;
-    /* `spool` is the temporary copy of an input that cannot be read twice, or -1 for a regular
-     * file. */
+    /* If the input cannot be read twice, `spool` is the descriptor of a temporary copy.  It is -1
+     * if the input is a regular file. */
     int fd, spool;
-    off_t start; /* The file offset at which the second pass begins. */
+    off_t start; /* The input is read twice.  The second pass seeks back to this offset. */
 };
 
 /* ---- the input */

@@ -1,7 +1,10 @@
-/* operations.c - parses the operations and comparisons of a batch or a transaction from words.
- * This example has two comparisons, and one operation in each branch:
+/* operations.c - parses the operations and comparisons of a batch or a transaction from words.  For
+ * example:
  *
  *     if lock absent a revision = 58 then set lock me else get lock
+ *
+ * This has the two comparisons "lock absent" and "a revision = 58", and one operation in each
+ * branch.
  *
  * The syntax is the same for command-line arguments and for lines of input.  A transaction may
  * break its lines between any two comparisons or operations.  A batch has one operation per
@@ -166,8 +169,8 @@ static int refuse_comparison(const char *key)
         key);
 }
 
-/* Parses the number that a comparison compares with.  Only HOLDFAST_HAS_NUMBER takes a negative
- * one, which is stored in two's complement. */
+/* Parses the numeric operand of a comparison.  The operand may be negative only for
+ * HOLDFAST_HAS_NUMBER, and is then stored in two's complement. */
 static bool read_operand(const char *word, enum holdfast_aspect aspect, uint64_t *out)
 {
     if (aspect != HOLDFAST_HAS_NUMBER)

@@ -1,5 +1,6 @@
-/* txn_command.c - `holdfast batch` and `holdfast txn`: several operations in one atomic request.
- * They come as arguments, as lines from a file, standard input or the shell, or as JSON. */
+/* txn_command.c - `holdfast batch` and `holdfast txn`, which send several operations in one atomic
+ * request.  The operations are given as command-line arguments, as JSON, or as lines of text from a
+ * file, standard input or the shell. */
 #include "../client_flags.h"
 #include "../commands.h"
 #include "../output.h"
@@ -152,8 +153,8 @@ static bool add_lines(struct operations *all, char *text)
     return true;
 }
 
-/* Inside the shell, reads lines until "end" sends them or "cancel" discards them.  Returns the exit
- * status. */
+/* Reads operations in Holdfast's interactive shell, one per line.  The line "end" sends them, and
+ * "cancel" discards them.  Returns the exit status. */
 static int run_shell(struct session *session, struct operations *all)
 {
     /* All lines are kept until the end, because the parsed operations point into them. */

@@ -31,8 +31,8 @@ enum {
     /* A connection is closed when more frames than this wait to be sent.  That stops a client that
      * sends requests but never reads. */
     FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX,
-    /* This lower limit on waiting frames applies while the client does not read and the server is
-     * at its memory limit. */
+    /* Replaces FRAMES_QUEUED_MAX while the client is not reading and the server is at its memory
+     * limit. */
     REFUSALS_QUEUED_MAX = 16,
     /* nghttp2's limit on the stream resets that a client may send.  It is high because each
      * cancelled gRPC call is a reset. */
@@ -142,8 +142,8 @@ static bool fill_output(struct h2 *h2, struct evbuffer *out)
     return true;
 }
 
-/* If the socket does not take all output, this function returns.  on_written calls it again when
- * the output has drained. */
+/* If the socket cannot take all the output, this function returns without waiting.  on_written
+ * calls it again when the output has drained. */
 void h2_flush(struct connection *connection)
 {
     struct evbuffer *out = bufferevent_get_output(connection->bev);
@@ -175,8 +175,9 @@ static void run_pending(evutil_socket_t fd, short what, void *arg)
         connection_close_gracefully(h2->connection);
 }
 
-/* Returns true if the client makes us queue frames faster than it reads them.  The limit is lower
- * while the server is at its memory limit, because even our unread error responses take memory. */
+/* Returns true if the client makes us queue frames faster than it reads them.  Fewer queued frames
+ * are tolerated while the server is at its memory limit, because even error responses take memory
+ * until the client reads them. */
 static bool is_flooding(const struct h2 *h2)
 {
     const struct http_server *server = h2->connection->server;

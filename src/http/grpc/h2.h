@@ -6,8 +6,8 @@
 
 #include <holdfast/slice.h>
 
-/* Takes the connection away from evhttp and returns true if `head` is the start of HTTP/2's
- * connection preface.  That is allowed only for a connection's first bytes, and only on a server
+/* If `head` is the start of HTTP/2's connection preface, takes the connection away from evhttp and
+ * returns true.  The preface is recognised only in a connection's first bytes, and only on a server
  * that serves gRPC. */
 bool h2_start_if_preface(struct connection *connection, struct slice head);
 /* Enforces the timeouts of the connection and its streams.  The connection may be freed when this

@@ -39,7 +39,8 @@ static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *out, s
     return n;
 }
 
-/* nghttp2 copies the headers and converts their names to lower case, as HTTP/2 requires. */
+/* Sends the status and the headers of `response`.  nghttp2 copies the headers and converts their
+ * names to lower case, as HTTP/2 requires. */
 void h2_http_send_head(struct h2_stream *stream, const struct response *response)
 {
     const nghttp2_data_provider body = { .source.ptr = stream, .read_callback = read_output };
@@ -58,8 +59,8 @@ void h2_http_send_head(struct h2_stream *stream, const struct response *response
     h2_wake(stream->h2);
 }
 
-/* Tells nghttp2 that the stream has more to send.  Call it before adding output, because it
- * restarts the write timeout only if the output is still empty. */
+/* Tells nghttp2 that the stream has more to send.  Call this function before adding the new output,
+ * because the function restarts the write timeout only if the output buffer is empty. */
 static void resume_output(struct h2_stream *stream)
 {
     if (evbuffer_get_length(stream->output) == 0)
@@ -122,13 +123,14 @@ static void refuse_request(struct h2_stream *stream, const struct refusal *refus
 }
 
 /* Refuses a request because the server is at its memory limit.  A 429 response has a body, so a
- * client that grants no flow-control window could keep the stream and its memory.  Therefore only a
- * few streams of a connection get a 429.  The others get a reset, which needs no window. */
+ * client could keep the stream and its memory alive by granting no flow-control window.  Therefore
+ * only the first few refused streams of a connection get a 429.  Later ones are reset, which needs
+ * no window. */
 static void refuse_memory_limit(struct h2_stream *stream)
 {
     struct refusal refusal;
-    /* The handler already has the request, so its input cannot grow.  The handler checks the size
-     * of its response itself. */
+    /* If the handler already has the request, do not refuse it.  The request's input cannot grow
+     * any more, and the handler checks the size of its response itself. */
     if (stream->request != NULL)
         return;
     refusal_overloaded(&refusal, h2_server_of(stream));

@@ -1,5 +1,5 @@
-/* h2_state.h - the structs of an HTTP/2 connection and its streams, which the files of this folder
- * share. */
+/* h2_state.h - the structs for an HTTP/2 connection and its streams.  The files in this folder
+ * share them. */
 #ifndef HTTP_GRPC_H2_STATE_H
 #define HTTP_GRPC_H2_STATE_H
 
@@ -13,8 +13,8 @@
 #include <nghttp2/nghttp2.h>
 #include <string.h>
 
-/* Each stream counts this many bytes against the memory limit, in addition to its buffers.  The
- * figure estimates the structs of one call, here and in its handler. */
+/* Each stream counts this many bytes against the memory limit, in addition to its buffers.  It is
+ * the estimated size of the structs that the server and the handler allocate for one call. */
 enum { STREAM_COST = 6 * 1024 };
 
 #define HEADER(name, value)                                                                        \

@@ -22,7 +22,8 @@ enum {
     /* The streams of one connection may use this many bytes without counting against the memory
      * limit, so that small calls always get through. */
     UNCOUNTED_BYTES = 2 * SMALL_BODY_MAX,
-    /* A sender must pause above this much queued output, and may continue below half of it. */
+    /* When a stream has more than this many bytes of output queued, its handler must stop sending.
+     * It may continue once the queue has shrunk to half of that. */
     OUTPUT_QUEUED_MAX = 128 * 1024,
 };
 
@@ -118,8 +119,8 @@ void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct sl
         return;
     if (slice_equal(name, slice_text("content-type")))
         stream->is_grpc = slice_has_prefix(value, slice_text("application/grpc"));
-    /* The request will be refused anyway, so spend no time on further headers.  With HPACK
-     * compression, each byte of input can stand for a header of 4 KiB. */
+    /* If the request will be refused anyway, spend no time on further headers.  They could be
+     * expensive: with HPACK compression, one byte of input can expand to a header of 4 KiB. */
     if (stream->header_status != 0)
         return;
     /* As in HTTP/1, the path does not count against `headers_max`.  nghttp2 limits its size to
@@ -226,8 +227,8 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
     uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
     uint32_t timeout_ms = sends ? server->config.write_timeout_ms : server->config.body_timeout_ms;
     if (sends && stream->may_pause && !stream->ended) {
-        /* The handler reads no input while its output is blocked, so that time must not count
-         * towards the body timeout. */
+        /* The stream may pause its output, so the write timeout does not apply.  The handler reads
+         * no input while its output is blocked, so restart the body timeout as well. */
         stream->input_ms = server->now_ms;
     } else if (server->now_ms - since_ms > timeout_ms) {
         server->stats.timeouts++;

@@ -34,7 +34,7 @@ void h2_stream_call_handler(struct h2_stream *stream, struct http_request *reque
  * or frees the stream.  Never call it inside an nghttp2 callback. */
 void h2_stream_dispatch(struct h2_stream *stream);
 /* Resets the stream if its client has exceeded the body timeout or the write timeout.  Returns the
- * time since which the stream has been waiting for the client, or the current time if it is not
+ * time at which the stream began to wait for the client, or the current time if it is not
  * waiting. */
 uint64_t h2_stream_tick(struct h2_stream *stream);
 

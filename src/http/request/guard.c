@@ -16,8 +16,8 @@
 
 enum {
     CONTENT_LENGTH_DIGITS_MAX = 15,
-    /* With a shorter method, evhttp could find the request line too short and answer with its HTML
-     * page. */
+    /* With a shorter method name, evhttp could reject the request line as too short, and send its
+     * own HTML error page. */
     METHOD_SIZE_MIN = 3,
 };
 
@@ -108,7 +108,6 @@ static bool is_token(struct slice text)
     return text.size > 0;
 }
 
-/* Compares `text` with `word`, ignoring case. */
 static inline bool is_word(struct slice text, const char *word)
 {
     return text.size == strlen(word) && strncasecmp(text.data, word, text.size) == 0;
@@ -213,8 +212,8 @@ static bool check_transfer_encoding(struct slice value, struct head *head, struc
 
 static bool check_expect(struct slice line, struct slice value, struct refusal *refusal)
 {
-    /* evhttp would take a tab before the value as a part of the value, and answer with its own HTML
-     * error page.  So we refuse such a tab here. */
+    /* If a tab precedes the value, evhttp treats the tab as part of the value, and answers with its
+     * own HTML error page.  So refuse the request here, before evhttp sees it. */
     size_t value_offset = (size_t)((const char *)value.data - (const char *)line.data);
     bool has_leading_tab = memchr(line.data, '\t', value_offset) != NULL;
     if (is_word(value, "100-continue") && !has_leading_tab)

@@ -40,8 +40,8 @@ struct head {
      * headers announce a body. */
     bool body_unread;
     bool http10;
-    /* True if the connection closes after the response.  The client can ask for that, and the
-     * server sets the flag for its own reasons, too. */
+    /* True if the connection closes after the response, either because the client asked for that or
+     * because the server decided to close it. */
     bool close;
     /* True if an HTTP/1.1 client sent "Connection: close".  The client has then promised to send no
      * further request, so its socket can be closed right after the response. */

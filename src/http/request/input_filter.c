@@ -75,9 +75,10 @@ static bool filter_body(struct connection *connection, size_t added, struct refu
     if (!count_body(connection, added, refusal) ||
         (chunked && !scan_chunks(connection, added, refusal)))
         return false;
-    /* Keep evhttp waiting while the input ends exactly at the end of a chunk's data.  evhttp would
-     * then move the input's whole buffer into the body, even for a chunk of one byte, and tiny
-     * chunks could hold much uncounted memory. */
+    /* Do not let evhttp read while the input ends exactly at the end of a chunk's data.  If it read
+     * at that point, evhttp would move the whole input buffer into the body, even for a chunk of
+     * one byte.  Tiny chunks could then hold a lot of memory that is not counted against the
+     * limit. */
     if (chunked)
         connection_let_evhttp_read(connection, connection->chunks.state != CHUNK_DATA_CR);
     connection->body_left -= MIN(added, connection->body_left);
@@ -93,8 +94,9 @@ static bool pass_head(struct connection *connection, size_t rest, struct refusal
 {
     struct head *head = &connection->head;
     connection_let_evhttp_read(connection, true);
-    /* These methods should have no body, and a proxy may disagree with us about where the next
-     * request begins.  So answer this request, and then close the connection. */
+    /* A request with one of these methods should have no body.  If it has one, a proxy may disagree
+     * with us about where the next request begins.  So answer this request, and then close the
+     * connection. */
     if (head->has_body && (head->method & (HTTP_GET | HTTP_HEAD | HTTP_OTHER)) != 0)
         head->close = true;
     if (!head->has_body || head->body_unread) {
@@ -103,8 +105,8 @@ static bool pass_head(struct connection *connection, size_t rest, struct refusal
     }
     connection->chunks = (struct chunk_scanner){ 0 };
     connection->body_left = head->content_length;
-    /* If the headers were large enough to count against the memory limit, the body's count starts
-     * from their size. */
+    /* Large headers already count against the memory limit, in `buffered`.  Start `body_size` at
+     * that amount, so that the headers stay counted along with the body. */
     connection->body_size = connection->buffered;
     connection_set_phase(connection, PHASE_BODY);
     return filter_body(connection, rest, refusal);

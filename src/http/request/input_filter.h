@@ -6,8 +6,8 @@
 
 /* Installs the filter on a new connection.  Call it before the connection's first read. */
 void input_filter_attach(struct connection *connection);
-/* Call this when evhttp has ended a response and keeps the connection open.  It starts on the next
- * request, or closes the connection if the server is stopping. */
+/* Starts reading the connection's next request, or closes the connection if the server is stopping.
+ * Call this when evhttp has finished a response and has kept the connection open. */
 void input_filter_next(struct connection *connection);
 
 #endif

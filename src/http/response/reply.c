@@ -1,10 +1,10 @@
 /* reply.c - sends HTTP/1 responses through evhttp.
  *
- * evhttp formats the response into the connection's output, and we write that output to the socket
- * immediately.  While the response is sent, the bufferevent has our callbacks.  With its own
- * callbacks, evhttp would keep reading, and would drop the response if the client has shut down its
- * sending side.  When all output is written, we call evhttp's write callback, which ends the
- * request. */
+ * evhttp formats the response into the connection's output buffer, and this file writes the buffer
+ * to the socket immediately.  While the response is being sent, our callbacks replace evhttp's
+ * callbacks on the bufferevent.  Otherwise evhttp would keep reading, and would drop the response
+ * if the client had shut down its sending side.  Once all output is written, we call evhttp's write
+ * callback, which ends the request. */
 #include "reply.h"
 
 #include "../connection.h"
@@ -34,7 +34,8 @@ struct connection *reply_claim(struct http_request *request)
     return connection;
 }
 
-/* evhttp_add_header fails if memory runs out, or if the name or the value contains a line break. */
+/* Adds a response header, and asserts that this succeeds.  evhttp_add_header fails if memory runs
+ * out, or if the name or the value contains a line break. */
 static void add_header(struct evhttp_request *ev, const char *name, const char *value)
 {
     int failed = evhttp_add_header(evhttp_request_get_output_headers(ev), name, value);
@@ -88,9 +89,9 @@ void reply_start(struct http_request *request, const struct response *response,
     reply_flush(request->connection, before, on_written);
 }
 
-/* Ends the response once all output is written, and then closes the connection or reads the next
- * request.  With TLS, write callbacks are deferred, so this function may be called while output
- * remains. */
+/* If all output has been written, ends the response, and then closes the connection or reads the
+ * next request.  The check is needed because with TLS libevent defers write callbacks, so this one
+ * may run while output remains. */
 static void finish_if_written(struct bufferevent *bev, void *arg)
 {
     struct connection *connection = arg;
@@ -98,9 +99,10 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
     int fd = connection->fd;
     if (connection_unsent(connection) > 0)
         return;
-    /* If evhttp ended this response, it would close the socket immediately.  A client that is still
-     * sending would get a reset, and might lose the response.  So the request stays open in evhttp
-     * until the connection is freed, and only the memory of its head remains in use. */
+    /* The connection must close after this response, but the client may still be sending.  If we
+     * let evhttp end the response, it would close the socket immediately, and the client would get
+     * a reset and might lose the response.  So leave the request open in evhttp until the
+     * connection is freed.  Only the request's headers still take up memory. */
     if (connection->head.close && !connection->head.is_last_input) {
         size_t head_size = connection->head.size;
         connection_set_buffered(connection, head_size > SMALL_BODY_MAX ? head_size : 0);
@@ -119,8 +121,8 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
 static void finish(struct http_request *request, struct evhttp_request *request_to_end)
 {
     struct connection *connection = request->connection;
-    /* While a connection closes, evhttp keeps the request.  Free the request's body now, since it
-     * may be large. */
+    /* If the connection closes after this response, evhttp keeps the request in memory until the
+     * close is complete.  The request's body may be large, so free it now. */
     if (connection->head.close) {
         struct evbuffer *body = evhttp_request_get_input_buffer(request->ev);
         evbuffer_drain(body, evbuffer_get_length(body));
@@ -177,8 +179,8 @@ bool http_reply_fits(struct http_request *request, size_t size)
     if (size <= SMALL_BODY_MAX || request->connection == NULL ||
         evict_for_bytes(request->connection, size))
         return true;
-    /* Close after the error response, because the client may have pipelined more requests for large
-     * responses. */
+    /* The response does not fit, so the caller will send an error.  Close the connection after
+     * that, because the client may have pipelined more requests for large responses. */
     request->connection->head.close = true;
     return false;
 }

@@ -18,13 +18,13 @@ struct connection *reply_claim(struct http_request *request);
  * written at once, the loop calls `on_written` later. */
 void reply_start(struct http_request *request, const struct response *response,
                  bufferevent_data_cb on_written);
-/* Sends what evhttp has just added to the connection's output.  Call it after each evhttp function
- * that writes, because it also replaces the callbacks which evhttp installs.  `before` is the
- * length of the output before that evhttp call.  If some output has to wait, the loop calls
- * `on_written` later. */
+/* Sends what evhttp has just added to the connection's output.  Call this after each evhttp
+ * function that writes: evhttp installs its own bufferevent callbacks then, and this function
+ * replaces them with ours.  `before` is the length of the output before the evhttp call.  If not
+ * all output can be written at once, the event loop calls `on_written` later. */
 void reply_flush(struct connection *connection, size_t before, bufferevent_data_cb on_written);
-/* Frees an answered request.  If the connection has ended, it also frees evhttp's request, which we
- * own in that case. */
+/* Frees a request that has been answered.  If the connection has already closed, evhttp no longer
+ * owns its own request object (`request->ev`), so this frees that object as well. */
 void reply_drop(struct http_request *request);
 /* Ends a response that reply_start began, and frees the request.  If `chunked` is set, it first
  * sends the final, empty chunk. */

@@ -1,6 +1,6 @@
-/* response.c - assembles the status and headers of a response.  It also sends the errors that the
- * server reports without the handler, for malformed, too large or too slow requests.  The callback
- * server->error_body formats the bodies of those errors. */
+/* response.c - assembles the status and headers of a response.  It also answers requests that are
+ * malformed, too large or too slow, without involving the handler.  The callback
+ * `server->error_body` formats the bodies of those error responses. */
 #include "response.h"
 
 #include "../connection.h"

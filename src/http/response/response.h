@@ -1,5 +1,5 @@
-/* response.h - the status and headers of a response, and the errors that the server reports without
- * the handler. */
+/* response.h - builds the status and headers of a response, and the error responses that the HTTP
+ * server sends by itself, without calling the request handler. */
 #ifndef HTTP_RESPONSE_RESPONSE_H
 #define HTTP_RESPONSE_RESPONSE_H
 

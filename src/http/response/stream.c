@@ -23,8 +23,9 @@
 
 #include <stdlib.h>
 
-/* The sender of a live stream must pause when more than this many bytes are unsent.  The limit is
- * small because a server may have thousands of live streams. */
+/* A live stream (HTTP_STREAM_LIVE) is a response of unknown length, such as a watch.  Its sender
+ * must pause when more than this many bytes are unsent.  The limit is small because a server may
+ * have thousands of live streams. */
 enum { LIVE_UNSENT_MAX = 16 * 1024 };
 
 struct http_stream {
@@ -34,8 +35,8 @@ struct http_stream {
     struct http_stream_events events;
     uint64_t missing;  /* The bytes of the announced Content-Length that are still to be sent. */
     size_t unsent_max; /* With more unsent bytes than this, the sender must wait for the client. */
-    /* For HTTP/1, the bytes that the request's head and body count against the memory limit.  The
-     * request stays in memory until the stream ends. */
+    /* For HTTP/1, the size of the request's head and body.  These bytes count against the memory
+     * limit, because the request stays in memory until the stream ends. */
     size_t request_bytes;
     bool lagging; /* True while the sender waits for the `ready` callback. */
 };
@@ -158,8 +159,8 @@ bool http_stream_send(struct http_stream *stream, struct blob *bytes)
     http_add_blob(part, bytes);
     evhttp_send_reply_chunk(stream->request->ev, part);
     /* Each queued part occupies an evbuffer segment of at least 1 KiB, however small the part is.
-     * Merge the waiting parts, so that a slow client does not hold much more memory than its
-     * bytes. */
+     * Merge the queued parts, so that a slow client's backlog takes little more memory than its
+     * actual size. */
     if (before > 0 && evbuffer_get_length(out) <= LIVE_UNSENT_MAX)
         require_memory(evbuffer_pullup(out, -1) != NULL);
     reply_flush(connection, before, on_written);
@@ -193,7 +194,7 @@ void http_stream_end(struct http_stream *stream)
 
 void http_stream_abort(struct http_stream *stream)
 {
-    /* http_stream_end closes the connection if any bytes of the body are missing. */
+    /* Pretend that a byte of the body is missing, so that http_stream_end closes the connection. */
     stream->missing = 1;
     http_stream_end(stream);
 }

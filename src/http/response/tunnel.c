@@ -1,8 +1,8 @@
-/* tunnel.c - connections that switch from HTTP to another protocol with status 101.  Nodes use such
- * connections for their links.
+/* tunnel.c - handles connections that switch from HTTP to another protocol with status 101.  Nodes
+ * use such connections to talk to each other.
  *
- * After the 101, the bufferevent has our callbacks.  evhttp's request stays open until the
- * connection ends, so evhttp never reads from the connection again. */
+ * After the 101 response, our callbacks replace evhttp's on the bufferevent.  evhttp's request
+ * stays open until the connection ends, so evhttp never reads from the connection again. */
 #include "../connection.h"
 #include "../server_state.h"
 #include "reply.h"
@@ -32,8 +32,8 @@ static void on_written(struct bufferevent *bev, void *arg)
 {
     struct connection *connection = arg;
     struct http_tunnel *tunnel = connection->on_close_arg;
-    /* With TLS, write callbacks are deferred, so more output may have been added since this one was
-     * triggered. */
+    /* With TLS, libevent defers write callbacks.  So more output may have been added between the
+     * moment when this callback was triggered and now. */
     if (connection_unsent(connection) > 0)
         return;
     bufferevent_disable(bev, EV_WRITE);

@@ -1,9 +1,9 @@
-/* blocked_links.c - works out, from the reports of all members, which of them could get entries to
- * a majority although some links lose large messages.
+/* blocked_links.c - works out from the members' reports which members could replicate entries to a
+ * majority, when some links are blocked: they carry small messages but lose large ones.
  *
- * A link counts as working until a large message has stalled on it. So if all links are blocked,
- * each member may lead once. After that all members know of the problem, and the leadership stops
- * moving. */
+ * A link counts as working until a large message has stalled on it.  So if all links are blocked,
+ * each member may become leader once and then discover its own blocked links.  After that all
+ * members know of the problem, and the leadership stops moving. */
 #include "blocked_links.h"
 
 #include "../membership/configs.h"
@@ -14,8 +14,8 @@
 
 #include <inttypes.h>
 
-/* A link counts as blocked only after a commit timeout, because the transport reconnects when a
- * large message stalls, and that usually helps. */
+/* When a large message stalls, the transport reconnects, and that usually helps.  So a link counts
+ * as blocked only after large messages have stalled for a whole commit timeout. */
 bool blocked_links_update(struct node *node)
 {
     bool has_any = false;

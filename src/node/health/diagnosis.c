@@ -4,12 +4,12 @@
 #include "diagnosis.h"
 
 enum {
-    /* A log write or round trip counts as slow only if it takes longer than SLOW_US, and more than
-     * SLOWER_TIMES as long as on a majority. */
+    /* This node's log writes or round trips count as slow only if they take longer than SLOW_US,
+     * and also more than SLOWER_TIMES as long as those of a majority of the voters. */
     SLOW_US = 50 * 1000,
     SLOWER_TIMES = 5,
-    /* A round trip counts as slow only above 1/ELECTION_PART of the election timeout. An operator
-     * who configures a long timeout expects long distances. */
+    /* A round trip counts as slow only if it takes more than 1/ELECTION_PART of the election
+     * timeout.  An operator who configures a long timeout expects a slow network. */
     ELECTION_PART = 3,
     /* A wall clock counts as wrong if it differs from those of a majority by more than this. */
     CLOCK_OFF_MS = 1000,
@@ -17,8 +17,8 @@ enum {
 
 #define UNKNOWN INT64_MAX
 
-/* Returns the smallest value that a majority of the voters does not exceed. values[i] belongs to
- * all->at[i]. For three voters, that is the median. */
+/* Returns the smallest number such that a majority of the voters have a value at or below it.  For
+ * three voters, that is the median.  `values[i]` is the value of the member `all->at[i]`. */
 static int64_t majority_bound(const struct cluster_sample *all, const int64_t *values)
 {
     int64_t bound = UNKNOWN;
@@ -99,8 +99,8 @@ uint8_t diagnosis_symptoms(const struct cluster_sample *all)
 
 void diagnosis_advance(struct degradation_tracker *tracker, uint8_t symptoms, uint32_t onset_checks)
 {
-    /* Compare the whole masks, and extract the bits afterwards. GCC 12 at -O2 miscompiles a
-     * comparison of the two extracted bits. */
+    /* XOR the whole masks first, and then test single bits of the result.  Extracting one bit from
+     * each mask and comparing the two is miscompiled by GCC 12 at -O2. */
     unsigned contradicted = tracker->degraded ^ symptoms;
     for (int i = 0; i < DEGRADATIONS; i++) {
         bool degraded = tracker->degraded >> i & 1;

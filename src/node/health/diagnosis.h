@@ -31,11 +31,12 @@ struct cluster_sample {
 /* Returns the round-trip time within which all->at[member] reaches a majority of the voters.
  * Returns 0 if that is unknown, or if the member alone is a majority. */
 uint32_t diagnosis_majority_us(const struct cluster_sample *all, uint32_t member);
-/* Returns how far this node's wall clock is ahead of the clocks of a majority of the voters, or a
- * negative value if it is behind them.  Returns 0 if the clock lies in the middle. */
+/* Returns how far this node's wall clock is ahead of the clocks of a majority of the voters.  The
+ * result is negative if this node's clock is behind a majority, and 0 if it is neither ahead of nor
+ * behind a majority. */
 int64_t diagnosis_clock_ms(const struct cluster_sample *all);
-/* Whether a log write or round trip of `own_us` is abnormally slow, when a majority needs at most
- * `majority_us`. */
+/* Returns true if this node's latency `own_us`, for a log write or a round trip, is abnormally
+ * high.  For comparison, a majority of the voters needs at most `majority_us`. */
 bool diagnosis_is_slow(int64_t own_us, int64_t majority_us);
 /* Returns a bit mask of what is abnormally bad on this node now: its disk, network or clock. The
  * bit numbers are the values of enum degradation. */
@@ -47,14 +48,15 @@ struct degradation_tracker {
     /* The causes for which the node counts as degraded, as a mask with a bit for each enum
      * degradation. */
     uint8_t degraded;
-    /* For each cause, the number of consecutive checks whose result has differed from
+    /* For each cause, the number of checks in a row that have contradicted the cause's bit in
      * `degraded`. */
     uint32_t checks[DEGRADATIONS];
 };
 
-/* Records the result of one check. The node becomes degraded after `onset_checks` consecutive
- * checks with a symptom, and recovers after RECOVERY_CHECKS checks without it. Checks are counted
- * instead of time, so that a paused process does not become degraded by one bad sample. */
+/* Records the result of one health check.  The node becomes degraded after `onset_checks`
+ * consecutive checks with a symptom, and recovers after RECOVERY_CHECKS checks without it.  We
+ * count checks rather than elapsed time, so that one bad sample after a pause of the process does
+ * not mark the node as degraded. */
 void diagnosis_advance(struct degradation_tracker *tracker, uint8_t symptoms,
                        uint32_t onset_checks);
 

@@ -1,21 +1,21 @@
 /* digest_check.c - verifies that all nodes hold the same data, by comparing hashes (digests) of
- * their states.
+ * their states.  The Raft core is not involved.
  *
  * In each *round*, the leader asks every node, including itself, for the digest of its state at the
- * leader's last log index. No node can be far past that index. Each node replies once it has
- * applied that entry. A digest that a majority of the voters reports is the *agreed* digest. The
- * leader sends it to the nodes, and each compares it with its own. A node that differs neither
- * serves clients nor leads until it is replaced, even after a restart. Its digests no longer count,
- * but its Raft vote does.
+ * leader's last log index.  No node can be far past that index.  Each node replies once it has
+ * applied that entry.  A digest that a majority of the voters reports is the *agreed* digest.  The
+ * leader sends the agreed digest to the nodes, and each node compares it with its own.
  *
- * The leader itself may be faulty, so a node does not simply believe that it differs. It stops
- * serving, and asks the other members for their digests. It marks itself as diverged only if a
- * majority, counting the leader, confirms the leader's digest. Otherwise it resumes when a leader
- * sends an agreed digest that matches its own.
+ * The leader itself may be faulty, so a node that sees a mismatch does not take the leader's word.
+ * The node stops serving, and asks the other members for their digests.  If a majority, counting
+ * the leader, confirms the leader's digest, the node marks itself as diverged.  Otherwise it
+ * resumes when a leader sends an agreed digest that matches its own.
  *
- * If a majority replies but no digest has a majority, all nodes that replied stop serving. The
- * leader keeps asking, so that a returning member can break the tie. The Raft core is not
- * involved. */
+ * A diverged node neither serves clients nor leads until it is replaced, even after a restart.  Its
+ * digests no longer count, but its Raft vote does.
+ *
+ * If a majority replies but no digest has a majority, all nodes that replied stop serving.  The
+ * leader keeps asking, so that a returning member can break the tie. */
 #include "digest_check.h"
 
 #include "../membership/configs.h"
@@ -33,9 +33,11 @@
 enum {
     /* The state's digest is remembered for this many of the last applied entries. */
     NEWEST_MAX = 1024,
-    ASKED_MAX = 8, /* The last few digests that peers have asked for are kept longer. */
-    /* After this many election timeouts, the leader starts a new comparison even if no entry was
-     * added. */
+    /* The digests that peers have most recently asked for are remembered beyond NEWEST_MAX entries.
+     * This is how many are kept. */
+    ASKED_MAX = 8,
+    /* After this many election timeouts, the leader compares the members' digests again, even if
+     * the log has not grown. */
     ROUND_TIMEOUTS = 10,
 };
 
@@ -51,38 +53,41 @@ struct digests {
     uint32_t n_asked;
     /* The latest digest that a majority of the voters has reported, as far as this node knows. */
     struct digest_sample agreed;
-    /* True if this node, as leader, has counted the replies for `agreed` itself. Otherwise it has
-     * only the leader's word for `agreed`. */
+    /* True if this node was the leader and counted the replies for `agreed` itself.  False if it
+     * only learned `agreed` from the leader. */
     bool counted;
-    /* The id of the request with which this node asks the other members to confirm `claimed`, or 0.
-     * `claimed` is a digest from the leader that differs from this node's own. */
+    /* If the leader sends a digest that differs from this node's own, the node stores it in
+     * `claimed`, and asks the other members to confirm it.  `verification` is the id of that
+     * request, or 0 if there is none. */
     uint64_t verification;
     struct digest_sample claimed;
 
-    /* The request id of the current round, in which the leader of `round_term` asks all members for
-     * their digests at `index`. */
+    /* In a round of the check, the leader of `round_term` asks all members for their digests at the
+     * log index `index`.  `round` is the request id of the current round. */
     uint64_t round;
     raft_term round_term;
     raft_index index;
-    /* On a follower, the leader that awaits a reply once `index` is applied here, or 0. */
+    /* On a follower, the leader that is waiting for this node's digest at `index`, or 0 if none is.
+     * The follower replies once it has applied that entry. */
     raft_id wanted_by;
-    /* On the leader, the time at which the round began. */
+    /* On the leader, the time at which the current round of comparing the nodes' digests began. */
     uint64_t round_ms;
-    uint64_t due_ms; /* On the leader, the time at which it sends its requests again. */
+    uint64_t due_ms; /* On the leader, when to ask the members for their digests again. */
     /* On the leader, true if a majority has reported the same digest in this round. */
     bool decided;
     /* On the leader, true if a majority has replied, but no digest has a majority. */
     bool undecided;
     bool missed; /* On the leader, true if some member has replied without a digest. */
-    /* Tells the next digest_run that this node's divergence has changed, or that the leader's own
-     * digest for the round has become available. */
+    /* Tells the next digest_run that it has work to do.  Set when this node's divergence status
+     * (whether its data differs from the majority's) changes.  On the leader, also set when its own
+     * digest for the current round becomes available. */
     bool changed;
 };
 
 /* ---- the digests of this node's recent states */
 
-/* Stores this node's digest after the entry `index` in `out`. Returns false if that entry is not
- * applied yet, or if its digest is forgotten. */
+/* Sets *out to the digest that this node's state had after applying the entry `index`.  Returns
+ * false if that entry is not applied yet, or if the digest is no longer remembered. */
 static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
 {
     const struct digests *d = node->digests;
@@ -94,8 +99,9 @@ static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
     return index > 0 && sample->index == index;
 }
 
-/* Keeps a digest that the leader has asked for. Under load, `newest` could overwrite that digest
- * before the majority's digest arrives for comparison. */
+/* Saves a digest that the leader has asked for, so that it can later be compared with the
+ * majority's digest.  The ring buffer `newest` is not enough, because under load it could overwrite
+ * the digest before then. */
 static void remember_digest(struct node *node, raft_index index, uint64_t digest)
 {
     struct digests *d = node->digests;
@@ -175,8 +181,8 @@ static void verify_claim(struct node *node)
     count_confirmations(node);
 }
 
-/* Compares this node's digest with the one that a majority has reported, and updates the node's
- * divergence. Does nothing if this node has no digest for that index. */
+/* Compares this node's digest of its data with the digest that a majority has reported, and records
+ * whether the node has diverged.  Does nothing if the node has no digest for the same log index. */
 static void compare_with_agreed(struct node *node)
 {
     const struct digest_sample *agreed = &node->digests->agreed;
@@ -231,9 +237,10 @@ static void log_agreeing_peer(struct peer *peer, raft_index index)
     peer->digest.logged = false;
 }
 
-/* Sends the leader's request, which also carries the latest result. A periodic call repeats the
- * request to every member that has not agreed yet. Any other call only sends the result of a round
- * that has just ended, once to each member. */
+/* Sends the leader's digest request to the members.  The request also carries the result of the
+ * latest round of comparison.  With `is_periodic`, it goes to every member that has not yet agreed
+ * and been told the result.  Otherwise it is sent only after a round has ended, once to each
+ * member, to deliver the result. */
 static void send_requests(struct node *node, bool is_periodic)
 {
     const struct digests *d = node->digests;
@@ -273,13 +280,15 @@ static void begin_round(struct node *node, uint64_t now_ms)
 
 /* ---- the leader counts the replies */
 
-/* The digests that `n` of the `voters` have reported. */
+/* A tally of the state digests that voters have reported.  `voters` is the number of voters, and
+ * `n` is how many of them have reported a digest. */
 struct count {
     uint64_t votes[RAFT_MEMBERS_MAX];
     uint32_t n;
     uint32_t voters;
     uint32_t best;
-    uint64_t digest; /* The most frequent digest, which `best` voters have reported. */
+    /* The most frequent digest.  `best` is the number of voters that have reported it. */
+    uint64_t digest;
 };
 
 static void count_vote(struct count *count, uint64_t digest)
@@ -319,9 +328,9 @@ static void count_votes(struct node *node, struct count *count)
     }
 }
 
-/* Ends the round if a majority has reported the same digest. Before it concludes that no digest has
- * a majority, it waits for all voters or for a timeout, because the faulty node may have replied
- * first. */
+/* Ends this round of comparing digests if a majority has reported the same digest.  If the replies
+ * disagree, the remaining voters may still form a majority.  So the function concludes that there
+ * is no majority only after all voters have replied, or after a timeout. */
 static void decide(struct node *node)
 {
     struct digests *d = node->digests;
@@ -386,8 +395,8 @@ static void send_reply(struct node *node, raft_id to, uint64_t request, raft_ind
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame)
 {
     struct digests *d = node->digests;
-    /* The sender is another follower, which wants to verify a digest that it got from the
-     * leader. */
+    /* If the sender is not the leader, it is another follower that wants to cross-check a state
+     * digest from the leader. */
     if (from != node->leader) {
         send_reply(node, from, frame->request, frame->digest.index);
         return;
@@ -398,8 +407,9 @@ void digest_on_request(struct node *node, raft_id from, const struct frame *fram
         return; /* This is a delayed request of an earlier round. */
     d->round_term = node->term;
     d->round = frame->request;
-    /* If the majority's previous digest is for an entry that this node has not applied yet, keep
-     * that digest. Otherwise a node that always lags would never get to compare one. */
+    /* The leader has sent the digest on which a majority agreed.  Do not let it replace the stored
+     * one while this node has yet to apply the stored digest's entry.  Otherwise a node that always
+     * lags would never get to compare any digest. */
     if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
         d->agreed = (struct digest_sample){ frame->digest.agreed_index, frame->digest.agreed };
         d->counted = false;

@@ -10,19 +10,21 @@
 #include <holdfast/frame.h>
 #include <holdfast/raft.h>
 
-/* Call at startup, and again when a snapshot has replaced the state. */
+/* Starts recording the state's digests afresh from the applied index.  Call at startup, and again
+ * when a snapshot has replaced the state. */
 void digest_start(struct node *node);
 /* Call after each applied entry, to remember the state's digest at that index. */
 void digest_applied(struct node *node);
-/* On the leader, asks the members for their digests when that is due. Returns true if this node's
- * data may just have been found to differ; the caller must then fail the pending requests. */
+/* On the leader, periodically asks the members for their digests (hashes of their state).  Returns
+ * true if a comparison may just have shown that this node's data differs from the other members'.
+ * The caller must then fail the pending requests. */
 bool digest_run(struct node *node, uint64_t now_ms);
 uint64_t digest_deadline(const struct node *node);
 /* These two functions handle a peer's FRAME_DIGEST and FRAME_DIGEST_REPLY. */
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame);
 void digest_on_reply(struct node *node, raft_id from, const struct frame *frame);
-/* Reports that this node has committed another entry at `index` than the rest of the cluster. The
- * node stops serving clients until a majority has confirmed its digest. */
+/* Call when this node's committed entry at `index` differs from that of the rest of the cluster.
+ * The node then stops serving clients until a majority has confirmed the digest of its state. */
 void digest_contradicted(struct node *node, raft_index index);
 /* Returns the log index at which the digests are currently being compared. */
 raft_index digest_asked(const struct node *node);

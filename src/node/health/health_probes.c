@@ -31,8 +31,9 @@
 
 enum {
     CHECK_MIN_MS = 50,
-    /* A node counts as degraded only after at least this many bad checks. If --degraded-after is
-     * short, the checks become more frequent to reach that number. */
+    /* A node counts as degraded only after at least this many bad health checks.  If
+     * --degraded-after is short, the checks run more often, so that this many fit into that
+     * time. */
     ONSET_CHECKS = 20,
     SILENT_MS = 3000, /* A peer's report or reply counts as outdated after this time. */
     /* After this many checks without a write to the log, the disk's latency counts as unknown. */
@@ -44,7 +45,7 @@ _Static_assert((CHECK_MIN_MS * ONSET_CHECKS) == DEGRADED_AFTER_MIN_MS,
 #define CLOCK_APART_MAX_MS (1ULL << 50)
 
 struct probes {
-    /* The time of the next measurement and report. */
+    /* When this node next checks its health and sends a status report to the other members. */
     uint64_t check_ms;
     uint64_t started_us;
     /* The value of space_sample.changes when this node last reported its free space. */
@@ -54,7 +55,8 @@ struct probes {
     uint32_t pause_ms;  /* The value of latency_pause_ms in the last report to all members. */
     enum health health; /* This node's health in the last report to all members. */
     struct timings disk;
-    /* The number and the total duration of all log writes, as of the last check. */
+    /* The count and the total duration of all log writes, as they were when the disk's latency was
+     * last sampled. */
     uint64_t log_writes, log_total_us;
     uint32_t disk_idle_checks;
     struct measurements own;
@@ -113,9 +115,9 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     blob_unref(roster);
 }
 
-/* A peer may have announced that it can fall silent while it waits for its disk, which lengthens
- * this node's timeouts. Such a peer keeps its connections open. So a lost connection means a real
- * failure, and the timeouts return to normal. */
+/* Handles a lost connection to a peer.  If the peer has announced that disk waits may make it
+ * silent, this node has lengthened its timeouts.  But a peer that only waits for its disk keeps its
+ * connections open, so this peer has really failed, and the timeouts return to normal. */
 void probes_peer_lost(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
@@ -123,8 +125,9 @@ void probes_peer_lost(struct node *node, raft_id id)
         return;
     bool has_witness =
         configs_copies(configs_current(node)) < configs_voters(configs_current(node));
-    /* A witness, which may be far away, must now stand in for the peer.  Discard the peer's
-     * latencies at once, so that the timeouts adapt to those of the witness. */
+    /* If the cluster has a witness (a voter without data), commits now depend on the witness
+     * instead of the lost peer, and the witness may be far away.  Discard the peer's measured
+     * latencies at once, so that the timeouts adapt to the witness's latencies. */
     if (has_witness)
         peer->probe.valid_until_ms = 0;
     if (peer->report.pause_ms == 0)
@@ -133,9 +136,9 @@ void probes_peer_lost(struct node *node, raft_id id)
     node_wake(node);
 }
 
-/* Returns how far the peer's wall clock is ahead of this node's. The peer has read its clock at an
- * unknown moment of the round trip, so this returns the possible difference that is closest to
- * zero. */
+/* Returns how far the peer's wall clock is ahead of this node's.  The peer read its clock at an
+ * unknown moment during the round trip, so the true difference is known only within a range.  The
+ * result is the value in that range that is closest to zero. */
 static int64_t clock_ahead_ms(uint64_t theirs_ms, uint64_t ours_ms, uint64_t trip_ms)
 {
     if (theirs_ms >= ours_ms)
@@ -297,9 +300,9 @@ uint32_t probes_majority_us(const struct node *node, raft_id id)
     return us > 0 ? us : UINT32_MAX;
 }
 
-/* Reports a change of this node's free space without waiting for the next regular report. The
- * leader needs each follower's space to admit writes. If the leader has a write that waits for
- * space, it tells all followers how much they should allocate. */
+/* Sends a status report at once if this node's free space or the leader has changed.  A follower
+ * reports to the leader, which needs each follower's free space to admit writes.  The leader
+ * reports to all followers if a write is waiting for space, to tell them how much to allocate. */
 static void report_space(struct node *node)
 {
     struct probes *probes = node->probes;
@@ -319,9 +322,11 @@ void probes_run(struct node *node)
     uint64_t now_ms = node->now_ms;
     struct probes *probes = node->probes;
     uint32_t degraded_after_ms = node->config.degraded_after_ms;
-    /* A witness is never degraded, because it is allowed to be far away. */
+    /* A witness (a voter without data) may be far away by design, so it is never diagnosed as
+     * degraded. */
     bool diagnoses = degraded_after_ms > 0 && !node_is_witness(node);
-    /* A reload of the configuration has switched the diagnosis off, so forget its results. */
+    /* If a configuration reload has just switched off the detection of slow members, forget the
+     * earlier results. */
     if (!diagnoses && probes->all.n > 0) {
         *probes = (struct probes){ .started_us = node_now_us(node) };
         node->symptoms = 0;
@@ -336,14 +341,15 @@ void probes_run(struct node *node)
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     probes->check_ms = now_ms + every_ms;
-    /* A node outside the configuration normally sends no reports. But a node that is being removed
-     * may still have to win an election, and needs measured round trips for its timeouts. */
+    /* A node outside the configuration normally sends no status reports.  The exception is a node
+     * that campaigns while it is being removed.  It may have to win the election, and needs the
+     * reports to measure round-trip times for its timeouts. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
     if (self < 0 && !campaigns && !node->modes.stateless && !node_is_witness(node))
         return;
     bool measures = self >= 0 && !configs_bootstrapping(node) && !node_is_witness(node);
-    /* The links are measured even without a diagnosis, because the leader uses them to choose a
-     * successor. */
+    /* Measure the links to the peers even if health diagnosis is turned off, because the leader
+     * uses the measurements to choose a successor. */
     if (measures)
         measure_links(node, now_ms);
     if (measures && diagnoses) {
@@ -351,8 +357,9 @@ void probes_run(struct node *node)
         diagnose(node, (uint32_t)max_u64(degraded_after_ms / every_ms, ONSET_CHECKS));
     }
     report_to_all(node, true);
-    /* A witness learns the members from the leader's replies. If it does not know the leader as a
-     * member, its list is outdated, so it sends the leader a report too. */
+    /* A witness (a voter without data) learns the member list from the leader's replies.  If the
+     * leader is missing from that list, the list is outdated, and report_to_all has skipped the
+     * leader.  So send the leader a report separately. */
     if (node_is_witness(node) && configuration_slot(current, node->leader) < 0)
         send_report(node, node->leader, true);
 }

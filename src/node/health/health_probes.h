@@ -15,18 +15,19 @@
 #include <holdfast/raft.h>
 
 void probes_start(struct node *node);
-/* Measures this node and sends its reports, when they are due. */
+/* When they are due, measures this node's latencies and sends its status reports to the other
+ * members. */
 void probes_run(struct node *node);
-/* Sends the reports at once if this node's health, or the time for which it may fall silent, has
- * changed. Call at the end of the iteration, after all reads from disk. */
+/* Sends this node's status reports at once if its health has changed, or its estimate of how long
+ * it may block on its disk.  Call at the end of the loop iteration, after all reads from disk. */
 void probes_report_changes(struct node *node);
 uint64_t probes_deadline(const struct node *node);
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame);
 void probes_on_reply(struct node *node, raft_id from, const struct frame *frame);
 /* Call when the control connection to the peer has failed. */
 void probes_peer_lost(struct node *node, raft_id id);
-/* Tells `successor` that an operator has chosen it as the next leader. For that term, it will not
- * hand the leadership on to a member with a higher --leader-priority. */
+/* Tells `successor` that an operator has chosen it as the next leader.  During the next term, the
+ * successor will then not hand the leadership to a member with a higher --leader-priority. */
 void probes_pin(struct node *node, raft_id successor);
 
 /* Returns the round-trip time within which the member `id` reaches a majority of the voters, or

@@ -1,15 +1,15 @@
-/* latency.c - derives from the members' reports how fast a majority is, and compares this node's
- * disk with that.
+/* latency.c - works out from the members' reports how fast a majority of the cluster writes, and
+ * compares this node's disk with that speed.
  *
- * A slow disk is not a fault by itself, because all disks may be equally slow or overloaded. A disk
- * has *stalled* if a write takes HUNG_MS. It has also stalled if a majority has committed the write
- * without this node, and the write has taken several times as long as on that majority.
+ * A slow disk is not a fault by itself, because all disks may be equally slow or overloaded.  A
+ * disk has *stalled* if a write takes HUNG_MS.  It has also stalled if a majority has committed the
+ * write without this node, and this node is taking several times as long as that majority.
  *
- * Heartbeats need no disk as long as the files are in the page cache. Otherwise any read can block
- * the event loop during a *hiccup*, a short stall of the disk, and a blocked node cannot warn its
- * peers. So a node that has recently waited for pages, or whose state is larger than memory,
- * announces in advance a *pause* for which it may fall silent. The peers add that pause to their
- * timeouts. */
+ * Heartbeats need no disk as long as the files are in the page cache.  If the files are not cached,
+ * any read can block the event loop during a *hiccup*, a short stall of the disk.  A blocked node
+ * cannot warn its peers.  So a node warns them in advance if it has recently waited for pages, or
+ * if its state is larger than memory.  It announces a *pause*, the time for which it may fall
+ * silent, and the peers add that pause to their timeouts. */
 #include "latency.h"
 
 #include "../moving_average.h"
@@ -27,27 +27,31 @@
 #include <string.h>
 
 enum {
-    /* Measured write times and round trips stretch the timeouts only up to these values. */
+    /* The timeouts grow with the measured write time and round-trip time.  For that purpose, the
+     * measurements are capped at these values. */
     WRITE_MAX_MS = 5000,
     ROUND_TRIP_MAX_MS = 2000,
-    /* A log write that takes this long means a stalled disk, however slow the other members are. */
+    /* If a log write takes this long, this node's disk counts as stalled, even if the other members
+     * are slow too. */
     HUNG_MS = 2 * WRITE_MAX_MS,
-    /* A committed write that is pending for this many times a majority's write time means a stalled
-     * disk. */
+    /* This node's disk counts as stalled if a write that is already committed is still pending here
+     * after this many times the majority's write time. */
     STALL_TIMES = 4,
-    /* A disk counts as stalled only after this many election timeouts. Waiting for a shorter delay
-     * costs less than changing the leader. */
+    /* A disk counts as stalled only after this many election timeouts.  If the disk pauses for less
+     * time, waiting for it costs less than changing the leader. */
     STALL_MIN_TIMEOUTS = 3,
-    /* A client request may take as long as this many commits. That allows for an election, for the
-     * writes queued before the request, and for its own commit. */
+    /* A client request is allowed this many times the duration of one commit.  That leaves time for
+     * an election, for the writes queued before the request, and for the request's own commit. */
     REQUEST_TIMES = 8,
-    /* A node warns its peers that it may fall silent for this many times its recent waits for the
-     * disk. A disk that stalls briefly takes far longer than an ordinary read. */
+    /* A node tells its peers for how long a disk stall might silence it.  The estimate is its
+     * recent wait time for the disk, multiplied by this factor, because a brief stall lasts far
+     * longer than an ordinary read. */
     HICCUP_TIMES = 100,
-    /* A node warns of at most this much silence, unless it has measured a long wait. */
+    /* The cap on the silence that a node announces to its peers based on HICCUP_TIMES.  A long wait
+     * for the disk can raise the announced time above this cap (see PEAK_WAIT_TIMES). */
     HICCUP_MS = 700,
-    /* A node warns that it may fall silent for at least this many times its longest recent wait for
-     * the disk, but for at most PAUSE_MAX_MS. */
+    /* A node tells its peers how long it may fall silent while it waits for its disk.  It announces
+     * at least PEAK_WAIT_TIMES times its longest recent wait, but never more than PAUSE_MAX_MS. */
     PEAK_WAIT_TIMES = 4,
     PAUSE_MAX_MS = 2000,
 };
@@ -60,9 +64,13 @@ struct latency {
     uint64_t peak_write_ms;
     /* The longest time that one loop iteration has recently waited for the disk. */
     uint64_t peak_wait_us;
-    uint64_t forgotten_us; /* The part of latency_page_wait_us that no longer counts as recent. */
-    uint64_t decay_ms;     /* When decay() next reduces the peaks and the recent waits. */
-    uint64_t waited_us;    /* The value of latency_page_wait_us in the previous iteration. */
+    /* The time spent waiting for the disk that is too old to count.  The recent waits are
+     * latency_page_wait_us minus this value. */
+    uint64_t forgotten_us;
+    /* When decay() next reduces the two peak values above, and the total of the recent disk
+     * waits. */
+    uint64_t decay_ms;
+    uint64_t waited_us; /* The value of latency_page_wait_us in the previous iteration. */
 };
 
 void latency_start(struct node *node)
@@ -70,8 +78,8 @@ void latency_start(struct node *node)
     node->latency = memory_new(sizeof *node->latency);
 }
 
-/* Returns the time that a majority of the voters does not exceed, given each member's time in `ms`,
- * but at most `limit_ms`. A member whose time is UNKNOWN counts like the slowest known member. */
+/* Given each member's latency in `ms`, returns the time within which a majority of the voters
+ * responds, capped at `limit_ms`.  An UNKNOWN latency counts as equal to the highest known one. */
 static uint32_t majority_ms(const struct node *node, uint64_t *ms, uint32_t n, uint32_t limit_ms)
 {
     uint64_t slowest = 0;
@@ -94,17 +102,18 @@ static uint64_t recent_waits_us(const struct node *node)
 uint32_t latency_pause_ms(const struct node *node)
 {
     uint64_t ms = min_u64(recent_waits_us(node) * HICCUP_TIMES / 1000, HICCUP_MS);
-    /* With a state larger than memory, the next read may wait for the disk even if no recent read
-     * has. */
+    /* If the state is larger than memory, the next read may have to wait for the disk, even if no
+     * recent read had to. */
     if (node->state->exceeds_memory)
         ms = HICCUP_MS;
     ms = max_u64(ms, PEAK_WAIT_TIMES * node->latency->peak_wait_us / 1000);
     return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
 }
 
-/* Returns the time to add to this node's timeouts, because nodes have announced that they may block
- * on their disks. A follower allows for the leader's pause. The leader allows for the longest pause
- * of any member, including its own, during which it processes no replies. */
+/* A node can announce that it may be silent for a while, because it is waiting for its disk.
+ * Returns the time to add to this node's timeouts for such pauses.  A follower adds the leader's
+ * pause.  The leader adds the longest pause of any member.  That includes its own pause, during
+ * which it processes no replies. */
 static uint32_t awaited_pause_ms(const struct node *node)
 {
     bool leads = node->role == RAFT_LEADER;
@@ -134,8 +143,9 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
             writes[i] = trips[i] = UNKNOWN;
         }
     }
-    /* Count a witness as no closer than the most distant voter. A nearby witness would otherwise
-     * make the timeouts so short that a distant node with data always looks late. */
+    /* Raise each witness's round-trip time to that of the most distant voter.  A witness (a voter
+     * without data) that is nearby would otherwise make the timeouts so short that a distant node
+     * with data always looks late. */
     for (uint32_t i = 0; i < members->n; i++) {
         if (!members->at[i].witness)
             continue;
@@ -150,8 +160,8 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
     };
 }
 
-/* Once a second, reduces the remembered peaks and waits by an eighth. So they halve in five
- * seconds. */
+/* Once a second, reduces the remembered latency peaks and the total of recent waits by an eighth,
+ * so that they halve in about five seconds. */
 static void decay(struct node *node, uint64_t now_ms)
 {
     struct latency *latency = node->latency;
@@ -168,8 +178,8 @@ static void update_peak(struct latency *latency, uint64_t write_ms)
     latency->peak_write_ms = max_u64(latency->peak_write_ms, min_u64(write_ms, WRITE_MAX_MS));
 }
 
-/* Returns how long a log write may take before the disk counts as stalled, if a majority needs
- * `majority_ms` for a write. */
+/* Returns how long a log write may take before this node's disk counts as stalled.  `majority_ms`
+ * is the time that a majority of the voters needs for a write. */
 static uint64_t tolerated_ms(const struct node *node, uint64_t majority_ms)
 {
     uint64_t ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
@@ -193,8 +203,9 @@ static void check_disk(struct node *node, uint64_t now_ms)
 {
     struct pending_write oldest = log_writer_oldest(node, now_ms);
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
-    /* While the write is not committed, a majority is evidently at least this slow, even if its
-     * last reports say otherwise. */
+    /* If this node's oldest pending log write is not committed yet, no majority has stored it
+     * either.  So a majority needs at least `age_ms` for a write, even if the peers last reported
+     * shorter times. */
     if (!committed)
         update_peak(node->latency, oldest.age_ms);
     uint64_t limit_ms = tolerated_ms(node, node->latency->peak_write_ms);

@@ -7,18 +7,20 @@
 
 void latency_start(struct node *node);
 
-/* Passes the latest latencies to the Raft core. Also sets node->request_timeout_ms, and the modes
- * `disk_stalled` and `disk_hangs`. Call in each iteration, before the core's timers are checked. */
+/* Passes the latest latency measurements to the Raft core.  Also updates
+ * `node->request_timeout_ms`, and the flags `disk_stalled` and `disk_hangs` in `node->modes`.  Call
+ * in each iteration of the event loop, before the core's timers are checked. */
 void latency_run(struct node *node);
 
-/* Returns the time within which a majority of the voters has finished its latest log write. */
+/* Returns the duration within which a majority of the voters completed their latest log writes. */
 uint32_t latency_majority_write_ms(const struct node *node);
-/* Whether a log write of `write_ms` takes at least half as long as one that would count as a
+/* Returns true if `write_ms` is at least half of the time after which a log write counts as a
  * stalled disk. */
 bool latency_is_near_stall(const struct node *node, uint64_t write_ms);
 
-/* Returns for how long this node's event loop may block on reading its files from disk. Peers add
- * that time to their timeouts. It is 0 as long as the files are in the page cache. */
+/* Returns the longest time for which this node expects its event loop to block on disk reads.
+ * Peers add that time to their timeouts.  It is 0 as long as the node's files are in the page
+ * cache. */
 uint32_t latency_pause_ms(const struct node *node);
 
 /* Returns the total time that the event loop has waited for pages of the log and of the state. */

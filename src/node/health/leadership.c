@@ -1,10 +1,11 @@
 /* leadership.c - chooses the best successor, and starts leadership transfers.
  *
- * A leader that stays can still answer reads and keepalives, even if every disk hangs. So an
- * unhealthy leader does not step down in the hope that another member is elected. It transfers the
- * leadership to a member that can be elected, or else it stays. There are two exceptions: a leader
- * with wrong data, and a leader whose links lose large messages, so that no successor could catch
- * up. */
+ * A leader can still answer reads and keepalives even if every disk hangs.  So an unhealthy leader
+ * does not simply step down.  It transfers the leadership to a member that can be elected, and
+ * keeps leading if there is none.
+ *
+ * A leader steps down without a successor in only two cases: if its data is wrong, or if its links
+ * lose large messages, so that no successor could catch up. */
 
 #include "leadership.h"
 
@@ -28,22 +29,26 @@
 #include <inttypes.h>
 
 enum {
-    /* The pause between attempts to hand over doubles up to this many commit timeouts. */
+    /* The pause between attempts to hand over the leadership doubles each time, up to this multiple
+     * of raft_commit_timeout. */
     BACKOFF_MAX_TIMEOUTS = 32,
-    /* After this many commit timeouts without an attempt, the pause starts again at one timeout. */
+    /* If no handover has been attempted for this many commit timeouts (raft_commit_timeout), the
+     * pause between attempts is reset to one timeout. */
     BACKOFF_RESET_TIMEOUTS = 2 * BACKOFF_MAX_TIMEOUTS,
-    /* Round trips are rounded to this step when successors are compared, to ignore noise. */
+    /* When candidates for the next leader are compared, their round-trip times are rounded down to
+     * a multiple of this value, to ignore noise. */
     DISTANCE_STEP_US = 10 * 1000,
 };
 
 static const struct {
     const char *name;
     enum health worst_successor; /* A successor must have this health or a better one. */
-    /* True if the successor may be about to have the same trouble, as with shared storage. Its
-     * health must then have been unchanged for an election timeout. */
+    /* True if the successor may soon develop the same problem as this leader, for example because
+     * they share storage.  The successor's health must then have been unchanged for an election
+     * timeout. */
     bool needs_stable_health;
-    /* True if this leader still works well enough, so that a failed transfer would be worse than
-     * none. The successor must then report working links to a majority. */
+    /* True if, with this reason, the leader still works so well that a failed transfer would be
+     * worse than no transfer.  The successor must then report working links to a majority. */
     bool is_optional;
 } REASONS[] = {
     [YIELD_REQUESTED] = { .name = "requested", .worst_successor = HEALTH_FULL },
@@ -64,7 +69,8 @@ static const struct {
                          .is_optional = true },
 };
 
-/* After an attempt at `since_ms`, the next attempt waits for this number of commit `timeouts`. */
+/* Delays repeated attempts to give up the leadership.  The last attempt was at `since_ms`.  The
+ * next one must wait for `timeouts` times raft_commit_timeout(). */
 struct backoff {
     uint64_t since_ms;
     uint64_t timeouts;
@@ -89,9 +95,9 @@ void leadership_start(struct node *node)
 
 /* ---- choosing the successor */
 
-/* Whether the peer should lead instead of this node, because it has a higher --leader-priority.
- * Unless this node has the priority 0, the peer's health must also have been unchanged for a
- * while. */
+/* Returns true if the peer should lead instead of this node, because it has a higher
+ * --leader-priority.  The peer's health must also have been stable for PREFERRED_AFTER_MS, unless
+ * this node's own priority is 0. */
 static bool is_preferred(const struct node *node, const struct peer *peer)
 {
     uint8_t own = node->config.leader_priority;
@@ -107,8 +113,8 @@ static bool has_preferred(const struct node *node)
     return false;
 }
 
-/* Whether the peer `id` reaches a majority of members that can vote. This uses the links that the
- * peer has reported, because they may differ from this node's links. */
+/* Returns true if the peer `id` can reach a majority of the voters.  Uses the connectivity that the
+ * peer has reported, which may differ from this node's own connectivity. */
 static bool reaches_majority(const struct node *node, raft_id id)
 {
     const struct measurements *links = &peers_find(node, id)->report.measured;
@@ -176,9 +182,10 @@ static bool is_better(struct rank a, struct rank b)
     return false;
 }
 
-/* Whether the member has not answered since a transfer failed in this term. A target whose disk
- * hangs falls silent, because it cannot store its new term. Another attempt that counted on its
- * vote could fail in the same way, and leave this leader without a majority. */
+/* Whether the member has been silent since a leadership transfer failed in this term.  The member
+ * may be the target of that transfer, with a hung disk: it cannot store its new term, and so stops
+ * answering.  A second transfer that relied on this member's vote could silence another target, and
+ * leave this leader without a majority. */
 static bool is_silent_since_failure(const struct node *node, const struct raft_progress *member)
 {
     const struct leadership *l = node->leadership;
@@ -221,8 +228,8 @@ static uint64_t timeouts_since(const struct node *node, const struct backoff *ba
     return (node_now(node) - backoff->since_ms) / raft_commit_timeout(node->raft);
 }
 
-/* Doubles the pause before the next attempt. Client writes wait during each attempt, so attempts
- * that keep failing must become rarer. */
+/* Records an attempt to give up the leadership, and doubles the pause before the next one.  Client
+ * writes wait during each attempt, so attempts that keep failing must become rarer. */
 static void note_attempt(const struct node *node, struct backoff *backoff)
 {
     bool repeats = backoff->timeouts > 0 && timeouts_since(node, backoff) < BACKOFF_RESET_TIMEOUTS;
@@ -258,10 +265,10 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     return to;
 }
 
-/* Whether this node should neither lead nor campaign, because blocked links keep its entries from
- * reaching a majority. A leader steps down, but with growing pauses. A follower stays out of one
- * election. After that it campaigns, because it may be the only candidate that a witness
- * accepts. */
+/* Returns true if this node should neither lead nor campaign, because its entries cannot reach a
+ * majority over links that drop large messages.  A leader steps down, but waits longer before each
+ * repeated attempt.  A follower sits out only one election, because it may be the only candidate
+ * that a witness would vote for. */
 static bool yields_for_links(struct node *node)
 {
     struct backoff *backoff = &node->leadership->step_down;
@@ -290,14 +297,15 @@ void leadership_run(struct node *node)
     health_run(node);
     check_fitness(node);
     if (node->modes.disk_stalled) {
-        /* A leader with a stalled disk still sends heartbeats, so no follower would start an
-         * election.  etcd had this bug (its issue 13527). */
+        /* Hand over the leadership.  A leader with a stalled disk still sends heartbeats, so no
+         * follower would start an election by itself.  etcd had this bug (its issue 13527). */
         leadership_yield(node, (struct yield){ .reason = YIELD_DISK });
     } else if (space_is_stalled(node)) {
         /* This node is too full even to apply deletes, so another member should lead. */
         leadership_yield(node, (struct yield){ .reason = YIELD_SPACE });
     } else if (node->modes.rewriting && flush_limit_work(node, 1) == 0) {
-        /* The memory for applied changes is full, and a defragmentation forbids flushing them. */
+        /* The buffer of applied changes is full, and it cannot be flushed while the state is being
+         * defragmented. */
         leadership_yield(node, (struct yield){ .reason = YIELD_DEFRAGMENTING });
     } else if (node->degraded & node->symptoms) {
         leadership_yield(node, (struct yield){ .reason = YIELD_DEGRADED });

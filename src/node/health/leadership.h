@@ -37,8 +37,9 @@ void leadership_start(struct node *node);
 void leadership_run(struct node *node);
 
 /* Starts to transfer the leadership to the best member that meets the conditions in `yield`.
- * Returns that member, or the target of a transfer that is already running. Returns 0 if this node
- * does not lead, if no member qualifies, or if the last attempt for this reason was too recent. */
+ * Returns that member, or the target of a transfer that is already running.  Returns 0 if this node
+ * is not the leader, if no member qualifies, or if a transfer with the same `yield.reason` was
+ * tried too recently. */
 raft_id leadership_yield(struct node *node, struct yield yield);
 
 /* Whether some voter is healthy enough to take over from this leader. If so, a leader that is

@@ -1,8 +1,9 @@
-/* member_health.c - combines the health that a member reports with its progress in the Raft core.
+/* member_health.c - combines the health that a member reports with its replication progress in the
+ * Raft core.
  *
- * Lag is measured in rounds, as in section 4.2.1 of the Raft thesis. A round ends when the member
- * has stored all entries that the leader had at the start of the round. The member *keeps up* if a
- * round takes less than a commit timeout. */
+ * Lag is measured in rounds, as in section 4.2.1 of the Raft thesis.  A round ends when the member
+ * has stored all entries that the leader had at the start of the round.  The member *keeps up* if a
+ * round takes less than the time allowed for one commit. */
 #include "member_health.h"
 
 #include "../modes.h"
@@ -41,8 +42,9 @@ static bool is_recent(const struct node *node, const struct peer *peer, uint64_t
     return contact_ms > node_ms_ago(node, timeout_ms);
 }
 
-/* Returns the last index that the peer should have. A witness is sent no entries, and only has to
- * know of the last no-op or configuration that the leader has appended. */
+/* Returns the last log index that the peer should have.  A witness, which votes but stores no log,
+ * is sent no entries.  It only has to know of the last no-op or configuration entry that the leader
+ * has appended. */
 static raft_index newest_for(const struct node *node, const struct peer *peer)
 {
     return peer->witness ? raft_last_noop(node->raft) : raft_last_index(node->raft);
@@ -120,8 +122,9 @@ static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
     if (verdict != record->verdict)
         record->verdict_ms = now_ms;
     record->verdict = verdict;
-    /* This check has no timer: it runs when the leader wakes to send a heartbeat.  Half of the
-     * heartbeat interval makes sure that the check is due each time. */
+    /* This check has no timer of its own.  It runs when the leader wakes up to send a heartbeat.
+     * Schedule it only half a heartbeat interval ahead, so that it is certain to be due at the next
+     * heartbeat. */
     record->check_ms = now_ms + node->config.heartbeat_ms / 2;
 }
 

@@ -1,10 +1,14 @@
-/* probation.c - remembers the faults that show only when a client writes.
+/* probation.c - keeps a node from taking over the leadership until its disk has proved to be
+ * healthy again.
  *
- * A slow disk looks healthy while it is idle, and so does a disk that has space only for small
- * writes. A node with a high --leader-priority would take over, hand over at the next write, and
- * take over again. So a slow disk must first complete several quick writes in a row. If clients
- * make no writes, the node makes test writes. The network and the clock need no such proof, because
- * they are measured all the time. */
+ * Some faults show only when clients write.  A slow disk looks healthy while it is idle, and so
+ * does a disk that has space only for small writes.  If such a node has a high --leader-priority,
+ * it would become the leader, give up the leadership at the next write, and become the leader
+ * again.
+ *
+ * So a disk that was slow must first complete several quick writes in a row.  If clients make no
+ * writes, the node makes test writes.  The network and the clock need no such proof, because they
+ * are measured all the time. */
 #include "probation.h"
 
 #include "../modes.h"
@@ -20,11 +24,12 @@
 #include <holdfast/member_report.h>
 
 struct probation {
-    /* How many more quick writes in a row the disk must complete. 0 means that the disk is
-     * trusted. */
+    /* After the disk was found slow, it must complete several quick writes in a row to count as
+     * healthy again.  This is the number of writes that remain, or 0 if the disk is not suspect. */
     uint32_t writes_due;
     uint64_t test_ms; /* The earliest time of the next test write. */
-    /* The free space that the node must reach before it takes over again, or 0. */
+    /* The free disk space that this node must have before it takes over the leadership again, or 0
+     * if there is no such requirement. */
     uint64_t free_bytes;
 };
 
@@ -45,8 +50,10 @@ static bool is_symptom(const struct node *node, uint64_t write_ms)
                              1000 * (int64_t)latency_majority_write_ms(node));
 }
 
-/* Only a write that nearly counts as a stall makes a trusted disk suspect, because every disk has
- * an occasional slow write. Once the disk is suspect, any slow write restarts the count. */
+/* A suspect disk must complete `writes_due` more quick writes before it is trusted again.  Every
+ * disk has an occasional slow write, so a trusted disk becomes suspect only after a very slow one
+ * (half the time that counts as a stall).  Once the disk is suspect, any slow write resets
+ * `writes_due`. */
 void probation_on_write(struct node *node)
 {
     struct probation *p = node->probation;

@@ -1,9 +1,9 @@
-/* probation.h - keeps a node with a high --leader-priority from taking over too early after a
+/* probation.h - keeps a node with a high --leader-priority from becoming leader too soon after a
  * fault.
  *
- * Such a node takes the leadership as soon as it reports itself healthy. After a slow write or a
- * lack of space, it is on *probation*: it reports a worse health until it has shown that the fault
- * is over. */
+ * A node with a high priority takes over the leadership once it reports itself healthy.  So after a
+ * slow disk write or a lack of disk space, the node is on *probation*: it reports a worse health
+ * than it has, until it has shown that the fault is over. */
 #ifndef NODE_HEALTH_PROBATION_H
 #define NODE_HEALTH_PROBATION_H
 
@@ -13,12 +13,14 @@
 enum { PREFERRED_AFTER_MS = 10 * 1000 };
 
 void probation_start(struct node *node);
-/* Sets node->best_health, and starts a test write if an idle disk has to prove its speed. */
+/* Updates node->best_health, the best health that this node may report.  If the disk was slow and
+ * is now idle, starts a test write to find out whether the disk has recovered. */
 void probation_run(struct node *node);
 /* Call whenever a write of the log has finished, to judge the speed of the disk. */
 void probation_on_write(struct node *node);
-/* Notes that this node has handed over the leadership because it had less than `free_bytes` of
- * space. The node will not take the leadership back by priority until it has that much. */
+/* Call when this node has handed over the leadership because it had less than `free_bytes` of
+ * space.  Until it has that much space, the node will not take the leadership back, even if its
+ * --leader-priority is higher. */
 void probation_require_space(struct node *node, uint64_t free_bytes);
 
 #endif

@@ -1,18 +1,20 @@
-/* repair.c - tracks the repair of a damaged state, and keeps what a repair needs outside the state.
+/* repair.c - tracks the repair of a damaged state.  It also keeps a copy, outside the state, of the
+ * facts that a repair needs.
  *
- * After log compaction, only the state knows the members. A node without a state must not fall back
- * to the cluster's initial configuration, because it could then elect a second leader. So it has no
- * configuration at all, only addresses at which to ask for a snapshot (snapshot_fetch.c). They are
- * in the `meta` table of the log:
+ * After log compaction, only the state knows the members.  A node without a state must not fall
+ * back to the cluster's initial configuration, because it could then elect a second leader.  So the
+ * node has no configuration at all, only addresses at which to ask for a snapshot
+ * (snapshot_fetch.c).  The log's `meta` table holds these rows for a repair:
  *
  *    peer.0, peer.1, ...   the id and raft address of another member; an empty row ends the list
  *    auth                  "enabled" if /status must demand credentials, even without a state
  *    repairs               the number of repairs, such as "2" or "2 and one in progress"
  *
- * A state that was discarded for lack of space is fetched in the same way, but is not counted.
+ * A node that has discarded its state for lack of space fetches a new state in the same way, but
+ * does not count that in `repairs`.
  *
- * The new state may be older than the damaged one. It could, for example, accept a token that
- * clients know to be revoked. So the repair stays in progress, across restarts, until the node has
+ * The new state may be older than the damaged one.  It could, for example, accept a token that
+ * clients know to be revoked.  So the repair stays in progress, across restarts, until the node has
  * caught up. */
 #include "repair.h"
 
@@ -44,11 +46,13 @@ static const char ENABLED[] = "enabled";
 
 struct repair {
     bool in_progress;
-    /* True if the old state was not damaged, but was discarded to make space for the snapshot. */
+    /* True if this repair is not due to damage.  The node discarded an intact state to make disk
+     * space for a snapshot. */
     bool is_replacement;
     bool ending; /* True once the write that records the end of the repair has begun. */
     uint64_t completed, completed_at_start;
-    /* The sum of peer_hash over the stored peers, which shows when they must be stored again. */
+    /* The sum of peer_hash over the peer list that was last saved to disk.  The list is saved again
+     * when the sum for the current peers differs. */
     uint64_t saved_peers;
     bool saved_auth;
 };
@@ -81,8 +85,9 @@ static void add_member(struct node *node, raft_id id, const char *raft_addr)
     peer->member = true;
 }
 
-/* Reads the stored addresses of the other members, and returns their number. Only a stateless node
- * adds them to its table of peers; other nodes take the members from their configuration. */
+/* Reads the stored addresses of the other members, and returns how many there are.  If this node
+ * has lost its state, it also adds those members to its table of peers.  Otherwise it gets its
+ * peers from the Raft configuration. */
 static uint32_t load_peers(struct node *node)
 {
     char key[META_KEY_MAX], text[META_TEXT_MAX], *rest;
@@ -161,8 +166,9 @@ enum err repair_boot(struct node *node, char *message)
         repair->is_replacement = strcmp(suffix, REPLACING) == 0;
     }
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
-    /* After `holdfast recover`, the stored peers may be those of the old cluster. So the node is
-     * also alone if its log says that it is the only member. */
+    /* This node is alone if it has no stored peers, or if its log says that it is the only member.
+     * The second check is needed because the stored peers may belong to the old cluster after
+     * `holdfast recover`. */
     bool alone = load_peers(node) == 0 ||
                  (configs_current(node)->members.n == 1 && configs_is_sole_voter(node));
     if (!node->modes.stateless || !alone)
@@ -188,7 +194,8 @@ void repair_start(struct node *node)
     node->auth_enabled = node->repair->saved_auth;
     node->repair->in_progress = true;
     node->repair->is_replacement = node->state->discarded;
-    /* The log's writes finish in order, so this row is durable before any snapshot is installed. */
+    /* Record in the log's `meta` table that a repair has begun.  The log's writes finish in order,
+     * so the record is durable before any snapshot is installed. */
     save_progress(node, node->repair->completed, node->state->discarded ? REPLACING : IN_PROGRESS);
     log_warn("repairing the state from another member; until then this node serves no clients",
              "peers=%u log_first_index=%" PRIu64, node->n_peers, raft_first_index(node->raft));
@@ -218,8 +225,8 @@ void repair_run(struct node *node)
 void repair_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, REPAIRS_ROW);
-    /* Only a plain number records the end of a repair. Text after the number means "in
-     * progress". */
+    /* The row holds the number of completed repairs.  While a repair is in progress, text follows
+     * the number.  So a repair has ended only if the saved row is a plain number. */
     if (text == NULL || text[strspn(text, "0123456789")] != '\0')
         return;
     node->repair->in_progress = false;

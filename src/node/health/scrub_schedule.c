@@ -1,7 +1,7 @@
 /* scrub_schedule.c - decides when the whole state is read and checked for damage (a scrub).
  *
- * The first scrub comes soon after the start, so that a node that restarts every day is scrubbed
- * too. Its time is random, so that the members do not all scrub at once. */
+ * The first scrub comes soon after the node starts, so that even a node that restarts every day
+ * gets scrubbed.  The exact time is random, so that the members do not all scrub at once. */
 #include "scrub_schedule.h"
 
 #include "../modes.h"
@@ -16,21 +16,22 @@
 #include <inttypes.h>
 
 enum {
-    /* The first scrub begins between one and two times this long after the start. */
+    /* The first scrub begins at a random time between FIRST_AFTER_MS and twice that, counted from
+     * the node's start. */
     FIRST_AFTER_MS = 10 * 60 * 1000,
-    /* A scrub that was cancelled, for a snapshot or for writes that need space, is retried after
-     * this time. */
+    /* The delay before a cancelled scrub is retried.  A scrub is cancelled when a snapshot is
+     * needed, or when writes need disk space. */
     RETRY_MS = 60 * 1000,
 };
 
 struct scrub {
     struct snapshot_job job, end_job;
     bool running, ending;
-    /* The time at which the last scrub began or ended, or at first the time at which the node
+    /* When the last scrub began or ended.  Before the first scrub, this is when the node
      * started. */
     uint64_t since_ms;
-    /* The next scrub begins at most this long after `since_ms`, even if the configured interval is
-     * longer. */
+    /* The next scrub (a full check of the state) begins at most this long after `since_ms`, even if
+     * the configured interval is longer. */
     uint64_t wait_max_ms;
     uint64_t ended_wall_ms;
 };

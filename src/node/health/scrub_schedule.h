@@ -10,11 +10,12 @@
 #include <holdfast/snapshot_store.h>
 
 void scrub_start(struct node *node);
-/* Starts a scrub when one is due. Cancels a running scrub if writes need the disk space that it
- * keeps from being reused. */
+/* Starts a scrub (a verification of the whole state) when one is due.  A running scrub keeps freed
+ * pages from being reused, so this function cancels it if writes need that space. */
 void scrub_run(struct node *node);
 uint64_t scrub_deadline(const struct node *node);
-/* Takes a finished scrub job. If the scrub has found damage, calls node_damaged. */
+/* Handles a finished scrub, the background check of the state file.  Calls node_damaged if the
+ * scrub has found damage. */
 void scrub_done(struct node *node, const struct snapshot_job *job);
 void scrub_status(const struct node *node, struct node_status *out);
 

@@ -13,11 +13,12 @@
 #include <holdfast/raft.h>
 
 enum {
-    /* A node that is further behind the leader than this is not ready. The value is the default of
-     * the client's --timeout, so a linearizable read on such a node would time out. */
+    /* A node that is further behind the leader than this is not ready.  The value equals the
+     * client's default --timeout, so a linearizable read on a node that far behind would time
+     * out. */
     LAG_MAX_MS = 5000,
-    /* A follower learns how current its state is from an exchange with the leader that takes up to
-     * this many heartbeats.  Each of them arrives within the network timeout. */
+    /* A follower needs up to this many heartbeats from the leader to learn how current its state
+     * is.  Each heartbeat may take up to the network timeout. */
     FRESHNESS_HEARTBEATS = 4,
 };
 
@@ -62,10 +63,12 @@ static bool has_blocked_link(const struct node *node)
                                  blocked_from_majority(node, node->leader));
 }
 
-/* Whether the node has not been able to confirm for too long that its state is current. That
- * confirmation (node->fresh_ms) needs what a linearizable read needs: a leader with a majority, an
- * answer from that leader, and the committed entries. So this check also detects faults that have
- * no rule of their own, such as a link that works in only one direction. */
+/* Returns true if too much time has passed since the node last confirmed that its state is current
+ * (`node->fresh_ms`).
+ *
+ * Like a linearizable read, a confirmation needs a leader with a majority, an answer from that
+ * leader, and the committed entries.  So this check also catches faults that no other check looks
+ * for, such as a link that works in only one direction. */
 static bool is_lagging(const struct node *node)
 {
     if (node_is_witness(node) || has_no_leader(node) || node_is_behind(node))
@@ -78,7 +81,8 @@ static bool is_lagging(const struct node *node)
 static const struct serving_rule {
     bool (*applies)(const struct node *node);
     struct obstacle obstacle;
-    /* A mask of enum gate: the checks at which requests are refused, with obstacle.refusal. */
+    /* The points at which requests are refused while this rule applies, as a mask of enum gate.  A
+     * refused request fails with the error `obstacle.refusal`. */
     unsigned closes;
 } RULES[] = {
     { .applies = node_is_witness,
@@ -146,7 +150,8 @@ static const struct serving_rule {
 enum { N_RULES = sizeof RULES / sizeof RULES[0] };
 _Static_assert((int)N_RULES <= (int)OBSTACLES_MAX, "all obstacles may apply at once");
 
-/* Unrolling the loops over RULES lets the compiler replace the table by direct calls. */
+/* The pragma unrolls the loop over RULES, so that the compiler can call each rule's `applies`
+ * function directly. */
 enum err serving_refusal(const struct node *node, enum gate gate)
 {
 #pragma GCC unroll 16

@@ -8,26 +8,27 @@
 #include <holdfast/err.h>
 #include <holdfast/obstacle.h>
 
-/* The points at which the node checks whether to refuse a request. Each reason for not serving
- * refuses requests at some of these points, or at none. Requests that are not refused wait until
- * the node can serve again, and stale reads are answered at once. */
+/* The points at which the node checks whether to refuse a request.  When the node cannot serve, the
+ * reason determines at which of these points it refuses requests, if at any.  A request that is not
+ * refused waits until the node can serve again, except that a stale read is answered at once. */
 enum gate {
     /* Checked for each new request of a local client, except for status requests and member
      * changes. */
     GATE_CLIENT = 1 << 0,
     /* Checked for each new request of a local client to change the members or the leader. */
     GATE_MEMBER_CHANGE = 1 << 1,
-    /* Checked for each new read, write, watch or snapshot, whether a client, a peer or the node
-     * itself has asked for it. */
+    /* This gate is checked for each new read, write, watch or snapshot request, whether it comes
+     * from a client, a peer or the node itself. */
     GATE_DATA = 1 << 2,
     /* Checked instead of GATE_DATA for a write that releases what an abandoned request has
      * acquired, such as a lock. A stopping node still accepts those writes. */
     GATE_CLEANUP = 1 << 3,
-    /* Checked for the reads, writes and watches that are already pending. */
+    /* The check for reads, writes and watches that were admitted earlier and are still pending. */
     GATE_IN_FLIGHT = 1 << 4,
 };
 
-/* Returns the error with which requests are refused at the check `gate`, or OK if they may pass. */
+/* Returns OK if this node may now serve requests at the checkpoint `gate`.  Otherwise returns the
+ * error with which to refuse them. */
 enum err serving_refusal(const struct node *node, enum gate gate);
 /* Lists all reasons why this node cannot serve clients now. */
 void serving_obstacles(const struct node *node, struct obstacles *out);

@@ -28,7 +28,7 @@
 
 #include <stdio.h>
 
-/* With this many requests pending, a further one fails with ERR_OVERLOADED. */
+/* While this many membership changes are pending, a new request fails with ERR_OVERLOADED. */
 enum { CHANGES_MAX = 64 };
 
 /* Completes the request. `why` is a message that explains an error, or "" if there is none. */
@@ -74,10 +74,10 @@ void change_submit(struct node *node, struct op *op)
 
 /* ---- on the leader */
 
-/* Returns true once the request has waited long enough for the members to respond. The first call
- * starts that wait. A member may have just started, or its answer may be on its way, so the leader
- * does not refuse a request at once. The wait lasts two commit timeouts, but at most half of the
- * request's remaining time. */
+/* Returns true once the request has waited long enough for the members to respond.  The first call
+ * starts the wait.  The leader does not refuse a request at once, because a silent member may have
+ * just started, or its answer may be on its way.  The wait lasts twice raft_commit_timeout, but at
+ * most half of the request's remaining time. */
 static bool has_waited(struct node *node, struct op *op, uint64_t now_ms)
 {
     if (op->change.stage != CHANGE_ASKING) {
@@ -152,22 +152,24 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
                        : plan_change(node, &plan, change);
     if (awaits_answers && !is_wait_over)
         return;
-    /* The latest configuration is already as requested, but may not be applied yet. */
+    /* If the latest configuration already satisfies the request, just wait until it is applied. */
     if (err == OK && plan.satisfied) {
         await_applied(node, op);
         return;
     }
     if (err == OK && !plan_can_propose(node))
         err = ERR_CHANGE_UNDER_WAY;
-    /* Even a forced change must pass this check. Without a majority of the new voters, nothing
-     * could be committed any more, not even an entry that undoes the change. */
+    /* Check that a majority of the new voters is available, even if the change is forced.  Without
+     * that majority nothing could be committed any more, not even an entry that undoes the
+     * change. */
     if (err == OK)
         err = plan_check_quorum(node, &plan, op->change.index);
     bool removes_last_voter = change->type == MEMBER_REMOVE && configs_is_sole_voter(node) &&
                               change->id == node->config.identity.id;
-    /* Two errors may go away after a short wait. Missing voters may still answer. And a learner
-     * that has just lost its disk and rejoins under a new id conflicts with its old self, until the
-     * leader notices that the old learner is down. */
+    /* Two errors may go away after a short wait.  With ERR_QUORUM_AT_RISK, the missing voters may
+     * still answer.  ERR_MEMBER_EXISTS can mean that a learner has just lost its disk, and is
+     * rejoining under a new id.  Its address then conflicts with the old member until the leader
+     * notices that the old member is down. */
     bool is_transient = (err == ERR_QUORUM_AT_RISK && !removes_last_voter) ||
                         (err == ERR_MEMBER_EXISTS && plan_has_learner_at(node, change->raft_addr));
     if (is_transient && !is_wait_over) {
@@ -187,8 +189,9 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         await_applied(node, op);
     else if (status == RAFT_INVALID)
         refuse(node, op, ERR_TOO_LARGE, "too many old and new members for a single change");
-    /* With any other status, the next iteration tries again. The Raft core is busy until it has
-     * committed an entry of this term, and during a leadership transfer. */
+    /* With any other status, the next event loop iteration tries again.  The Raft core refuses a
+     * change as busy during a leadership transfer, and until it has committed an entry of this
+     * term. */
 }
 
 static void check_proposed(struct node *node, struct op *op)
@@ -205,8 +208,8 @@ static void check_transfer(struct node *node, struct op *op, uint64_t now_ms)
     const struct member_change *change = op->change.request;
     if (node->leader != 0 && node->leader != op->change.old_leader) {
         if (change->type != MEMBER_LEAD) {
-            /* The old leader has handed over because the change removes it. The request now goes to
-             * the new leader. */
+            /* The requested change removes the old leader, which has therefore handed over the
+             * leadership.  Send the request to the new leader. */
             op->change.stage = CHANGE_WAITING;
         } else if (change->id == 0 || change->id == node->leader) {
             succeed(node, op);
@@ -261,8 +264,9 @@ void change_on_reply(struct node *node, raft_id from, const struct frame *frame)
     enum err err = frame->change_reply.err;
     enum outcome outcome = frame->change_reply.outcome;
     if (err == ERR_NO_LEADER && outcome == OUTCOME_NOT_APPLIED) {
-        /* That node no longer leads. Retry in a later iteration, so that two nodes that disagree
-         * about the leader do not bounce the request back and forth. */
+        /* The node to which the request was forwarded is no longer the leader.  Retry in a later
+         * loop iteration, so that two nodes that disagree about the leader do not bounce the
+         * request back and forth. */
         op->change.stage = CHANGE_WAITING;
         return;
     }
@@ -289,8 +293,9 @@ void change_new_leader(struct node *node)
         bool any_other = op->change.request->type == MEMBER_LEAD && op->change.request->id == 0;
         if (!lost || node->leader == 0)
             continue;
-        /* Most requests start again with the new leader. But a request to transfer leadership to
-         * any other voter is now fulfilled, and repeating it would cause a second transfer. */
+        /* Most requests start over with the new leader.  The exception is a request to transfer
+         * leadership to any other voter: the change of leader has fulfilled it, and repeating it
+         * would cause a second transfer. */
         op->change.stage = any_other ? CHANGE_TRANSFERRING : CHANGE_WAITING;
         op->change.old_leader = op->change.forwarded.leader;
     }

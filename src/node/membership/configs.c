@@ -63,8 +63,8 @@ bool configs_bootstrapping(const struct node *node)
            raft_last_position(node->raft).index == raft_first_index(node->raft) - 1;
 }
 
-/* The first leader needs the votes of all founding members. So when it calls this function, it has
- * heard from each of them which versions its program supports. */
+/* The first leader needs the votes of all founding members.  So by the time it calls this function,
+ * it knows which cluster versions each of them supports. */
 uint16_t configs_first_version(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -155,9 +155,9 @@ static void add_member_peers(struct node *node, const struct configuration *conf
     }
 }
 
-/* Recomputes which peers are members. The configurations are visited from newest to oldest. So the
- * newest one decides a peer's properties, and its members get the free slots if the table is nearly
- * full. */
+/* Recomputes which peers are members.  The configurations are visited from newest to oldest, so the
+ * newest configuration decides a peer's properties.  Its members also get the free slots first,
+ * which matters if the peer table is nearly full. */
 static void update_peers(struct node *node)
 {
     bool was_member[PEERS_MAX];
@@ -289,9 +289,9 @@ void configs_log(const struct node *node)
 struct collection {
     struct node *node;
     raft_index next;
-    size_t bytes; /* How many bytes the current call of the log's `read` has delivered. */
-    /* If this program cannot apply the entry `next`, a phrase that names the reason. Otherwise
-     * NULL. */
+    size_t bytes; /* The bytes that have been read from the log in the current read call. */
+    /* If this program cannot apply the entry at the index `next`, a phrase that says why.
+     * Otherwise NULL. */
     const char *unknown;
 };
 

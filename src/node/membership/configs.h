@@ -62,10 +62,11 @@ bool configs_is_recent_member(const struct node *node, raft_id id);
 bool configs_is_voter(const struct node *node, raft_id id);
 /* Whether this node is the only voter that stores data. */
 bool configs_is_sole_voter(const struct node *node);
-/* Looks for a member's name and addresses in the log entries that were not applied at startup.
- * Returns false if those entries have none for `id`. A crash loses the most recently applied
- * entries, and a node cannot apply them again until there is a leader. This function provides the
- * names meanwhile. */
+/* Looks for the name and addresses of the member `id` in the log entries that were not yet applied
+ * at startup.  Returns false if those entries do not have them.
+ *
+ * A crash can lose the effects of the most recently applied entries, and the node cannot apply them
+ * again until there is a leader.  This function provides the names in the meantime. */
 bool configs_find_announcement(const struct node *node, raft_id id, struct member_info *out);
 /* Returns the incarnation, the random id of a data directory, that the log records for the member
  * `id`. Returns 0 if none is recorded. */
@@ -73,27 +74,28 @@ raft_incarnation configs_incarnation(const struct node *node, raft_id id);
 
 /* Call when the log's entries from the index `first` on are erased. Drops their configurations. */
 void configs_truncate(struct node *node, raft_index first);
-/* Call when an entry with a configuration is appended to the log at `index`. */
+/* Records `configuration` as the newest.  Call when its entry is appended to the log at `index`. */
 void configs_push(struct node *node, raft_index index, const struct configuration *configuration);
 /* Builds a full configuration in `out` from the Raft core's `members`, which have no addresses.
- * Each member's address, and what is planned for each learner, comes from `wanted` if it lists the
- * member, and otherwise from the current configuration. `wanted` may be NULL. */
+ * Each member's address, and each learner's `stays` and `replaces`, are copied from `wanted`.  If
+ * `wanted` is NULL or lacks the member, they are copied from the current configuration. */
 void configs_build(struct node *node, const struct raft_members *members,
                    const struct configuration *wanted, struct configuration *out);
-/* Call when the entry `index` is applied. Drops the configurations that are superseded by then. */
+/* Call when the entry `index` is applied.  Drops the configurations that a later configuration at
+ * or before `index` has replaced. */
 void configs_applied(struct node *node, raft_index index);
 /* Call when a snapshot with this configuration replaces the log up to `index`. `keep` is true if
  * the log's later entries stay, and false if the whole log is discarded. */
 void configs_install(struct node *node, raft_index index, const struct configuration *configuration,
                      bool keep);
-/* Takes the applied configuration from the state machine again, after a snapshot has replaced the
- * state, or a witness has received a new list of members. */
+/* Reloads the applied configuration from the state machine.  Call this after a snapshot has
+ * replaced the state, or after a witness has received a new list of members. */
 void configs_installed(struct node *node);
 void configs_log(const struct node *node);
 
-/* Returns the cluster version for the first entry of a new cluster, which is the highest version
- * that all members support. Returns 0 if the version is not to be chosen, as in a restored cluster,
- * which keeps the version of its backup. */
+/* Returns the cluster version that a new cluster records in its first log entry: the highest
+ * version that all members support.  Returns 0 if the cluster already has a version.  A restored
+ * cluster, for example, keeps the version of its backup. */
 uint16_t configs_first_version(const struct node *node);
 
 #endif

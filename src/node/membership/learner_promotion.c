@@ -26,8 +26,9 @@ enum { LEARNER_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct promotion {
     uint64_t next_ms;
-    /* Before a promotion, majorities of the old and the new voters must store this log entry, to
-     * prove that they are alive. After `proof_until_ms`, a newer entry is required. */
+    /* Before a learner is promoted, a majority of the old voters and a majority of the new voters
+     * must prove that they are alive, by storing the log entry at the index `proof`.  After the
+     * time `proof_until_ms`, they must store a newer entry. */
     raft_index proof;
     uint64_t proof_until_ms;
 };
@@ -37,8 +38,8 @@ void promotion_start(struct node *node)
     node->promotion = memory_new(sizeof *node->promotion);
 }
 
-/* Adds to `plan` the promotion or the removal of the learner at position `i` of the current
- * configuration, if either is due. Returns true if it has changed the plan. */
+/* Checks whether the learner at position `i` of the current configuration is due to be promoted or
+ * removed.  If so, adds that change to `plan` and returns true. */
 static bool check_learner(struct node *node, uint32_t i, struct plan *plan)
 {
     const struct configuration *current = configs_current(node);

@@ -1,15 +1,17 @@
-/* lost_writes.c - detects that this node has lost log entries that it had acknowledged. That
+/* lost_writes.c - detects that this node has lost log entries that it had acknowledged.  That
  * happens if its data directory was replaced by an old copy, or if its disk has lost flushed data.
  * Raft is unsafe if such a node keeps voting.
  *
- * With each acknowledgement, a follower sends the leader a signed *receipt* for the term and the
- * index. The leader keeps the latest receipt of its term. It returns the receipt to the follower
- * when the follower restarts, or rejects an append below the receipt's index. Most such rejections
- * are merely delayed messages, which the Raft core ignores.
+ * With each acknowledgement, a follower sends the leader a *receipt*: the term and the acknowledged
+ * index, with a signature.  The leader keeps each follower's latest receipt of the current term.
+ * It sends the receipt back when the follower restarts, or when the follower rejects an append
+ * below the receipt's index.  (Most of those rejections are merely delayed messages, which the Raft
+ * core ignores.)
  *
  * Within one term, a log never shrinks below an index that was acknowledged in that term, even if
- * messages are delayed, lost or duplicated. So a node whose log is shorter than its own receipt has
- * lost writes. It records that on disk, stops, and refuses to start again. */
+ * messages are delayed, lost or duplicated.  So a node whose log ends before the index in its own
+ * receipt has lost writes.  The node records the loss on disk, stops, and refuses to start
+ * again. */
 #include "lost_writes.h"
 
 #include "../health/digest_check.h"
@@ -40,10 +42,11 @@ static const char ROW[] = "lost_writes";
 struct receipts {
     unsigned char key[DIRECTORY_KEY_SIZE];
     bool ready; /* True once `key` is on disk. No receipts are sent before that. */
-    /* The highest log position that this process has found on disk at its start, or has
-     * acknowledged since. */
+    /* The highest log position that this process has acknowledged to a leader.  It starts as the
+     * last position in the log at startup. */
     struct raft_position highest;
-    /* True once a receipt has proved a loss. The node is then about to stop. */
+    /* True once a receipt has proved that this node has lost entries that it had acknowledged.  The
+     * node is then about to stop. */
     bool has_lost_writes;
 };
 
@@ -86,11 +89,12 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
     peers_send(node, reply->to, LANE_BULK, true, &frame);
 }
 
-/* Returns the highest index that this node can have acknowledged in `term`, judging by its data. A
- * receipt for a higher index proves a loss.
+/* Returns the highest index that this node can have acknowledged in `term`, judging by its log.  If
+ * the leader has a signed receipt from this node for a higher index, this node has lost entries.
  *
- * A witness stores no entries, only a position in the log, and the leader's first heartbeat already
- * advances that position. That would hide a loss, so a witness uses `highest` instead. */
+ * A witness stores no entries, only its last log position.  The leader's first heartbeat advances
+ * that position, which would hide a loss.  So a witness uses `highest`, the position that it had at
+ * startup or has acknowledged since. */
 static raft_index receipt_bound(const struct node *node, raft_term term)
 {
     if (!node_is_witness(node))
@@ -110,9 +114,10 @@ static void stop(struct node *node, const char *what)
     node->host.refused(node->host.arg, why);
 }
 
-/* A new directory's key is written to disk before the first receipt is sent. So even an old copy of
- * the directory has the key, and can verify the receipts that were signed after the copy was
- * made. */
+/* A follower signs a receipt for the entries that it acknowledges, with its data directory's secret
+ * key.  If the directory has no key yet, this function writes one to disk before the first receipt
+ * is sent.  So even an old copy of the directory has the key, and can verify receipts that were
+ * signed after the copy was made. */
 void lost_load(struct node *node)
 {
     char text[META_TEXT_MAX];
@@ -127,13 +132,14 @@ void lost_load(struct node *node)
     log_writer_save_row(node, DIRECTORY_KEY_ROW, text);
 }
 
-/* A leader's log has every entry that was committed before its election (§5.4.3). If it differs
- * from what is committed here, then one of the two nodes has lost acknowledged entries. For
- * example, a majority may have restarted with old copies of their disks.
+/* Handles a leader whose log contradicts an entry that is committed on this node.  A leader's log
+ * has every entry that was committed before its election (§5.4.3), so one of the two nodes must
+ * have lost acknowledged entries.  For example, a majority may have restarted with old copies of
+ * their disks.
  *
- * If the leader's conflicting entry is committed too, a majority follows that leader. This node
- * then stops serving, so that clients do not see two histories. It keeps its data, which may be the
- * only copy of the lost writes. */
+ * If the leader has committed its conflicting entry, a majority follows that leader.  This node
+ * then stops serving, so that clients do not see two histories.  It keeps its data, which may be
+ * the only copy of the lost writes. */
 void lost_on_contradiction(struct node *node, const struct raft_update *update)
 {
     raft_index index = update->contradiction.index;
@@ -150,9 +156,9 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
         digest_contradicted(node, index);
 }
 
-/* On the leader, sends the member `to` the latest receipt that the member has signed in this term,
- * so that the member can compare the receipt with its log. Does nothing unless the receipt's index
- * is above `below`. */
+/* On the leader, sends the member `to` its latest receipt (a signed acknowledgement) of this term,
+ * so that the member can check that its log still has the acknowledged entries.  Does nothing
+ * unless the receipt's index is greater than `below`. */
 static void return_receipt(struct node *node, raft_id to, raft_index below)
 {
     const struct peer *peer = peers_find(node, to);
@@ -195,8 +201,9 @@ void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *f
         keep_receipt(peers_find(node, from), frame);
         return;
     }
-    /* A genuine receipt proves a loss if this node's log is shorter than the receipt says, or if
-     * this node has not even reached the receipt's term. */
+    /* The receipt is this node's own signed record of an earlier acknowledgement.  If the signature
+     * is valid, the receipt proves that entries were lost when the log now ends before the
+     * receipt's index, or when the node's term is below the receipt's term. */
     bool is_beyond_log = term > node->term || (term == node->term && index > last);
     if (!is_beyond_log || node->receipts->has_lost_writes)
         return;

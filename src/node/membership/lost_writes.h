@@ -17,23 +17,27 @@ void lost_start(struct node *node);
 /* Copies the data directory's secret key to `key`. Returns false if the key is not on disk yet, and
  * so must not be used. */
 bool receipt_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE]);
-/* Call with each append reply that this node sends. If the reply acknowledges entries, the leader
- * also gets a signed receipt for them. */
+/* Call this with each append reply that this node sends.  If the reply acknowledges entries, the
+ * function sends the leader a signed receipt for those entries. */
 void receipt_send(struct node *node, const struct raft_msg *reply);
-/* Call at startup. Stops the node if an earlier run has recorded a loss of writes. Loads the data
- * directory's secret key, or creates one. */
+/* Call at startup.  Stops the node if an earlier run found that the node has lost acknowledged log
+ * entries.  Also loads or creates the data directory's secret key, which signs the receipts. */
 void lost_load(struct node *node);
-/* Call for each finished write of the log. If that write has recorded a loss, the node stops. */
+/* Call after each finished log write.  If that write stored the record that this node has lost
+ * acknowledged entries, the node stops. */
 void lost_saved(struct node *node, const struct log_job *job);
-/* Takes a receipt from the node `from`. The leader keeps it. A follower has got its own receipt
- * back, and checks that its log still reaches that far. */
+/* Handles a receipt (a follower's signed acknowledgement of log entries) sent by the node `from`.
+ * On the leader, stores the receipt.  On a follower, the receipt is one that the follower signed
+ * earlier, so this checks that the log still has the acknowledged entries. */
 void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame);
 /* Call when the Raft core reports that a leader's log conflicts with entries that are committed on
  * this node. */
 void lost_on_contradiction(struct node *node, const struct raft_update *update);
 
-/* The leader calls these when a peer has made contact, as after a restart, or has rejected an
- * append. The peer may have lost entries, so the leader sends it its latest receipt to check. */
+/* The leader calls the first function when a peer has made contact, for example after a restart,
+ * and the second when a peer has rejected an append.  In both cases the peer may have lost entries.
+ * So the leader sends back the peer's latest receipt (a signed acknowledgement), which the peer
+ * checks against its log. */
 void lost_on_greeting(struct node *node, raft_id from);
 void lost_on_rejection(struct node *node, const struct raft_msg *msg);
 

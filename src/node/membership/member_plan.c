@@ -53,7 +53,8 @@ static bool counts_for_majority(const struct node *node, raft_id id, enum health
 }
 
 /* Returns OK if a majority of the voters in `c` have the health `worst` or better, and have stored
- * the log entry `proof`. Otherwise plan->why names the least healthy of the missing voters. */
+ * the log entry `proof`.  Otherwise returns ERR_QUORUM_AT_RISK, and `plan->why` names the least
+ * healthy voter that fails this test. */
 static enum err check_majority(const struct node *node, struct plan *plan,
                                const struct configuration *c, enum health worst, raft_index proof)
 {
@@ -80,9 +81,9 @@ static enum err check_majority(const struct node *node, struct plan *plan,
         health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
 }
 
-/* An answer to a heartbeat does not show that a member's disk works. So the leader appends an empty
- * entry, which every member must store, even a witness. Only one such entry is in flight at a
- * time. */
+/* A member may answer heartbeats although its disk does not work.  To test the disks, the leader
+ * appends a no-op entry, which every member must acknowledge from its disk, even a witness.  Only
+ * one no-op is in flight at a time. */
 void plan_request_proof(struct node *node, raft_index proof)
 {
     static const enum raft_kind noop = RAFT_NOOP;
@@ -92,16 +93,18 @@ void plan_request_proof(struct node *node, raft_index proof)
                   NULL);
 }
 
-/* A voter counts if it is at least as healthy as a majority of the current voters. With a fixed
- * standard, the members of a cluster whose disks are all full could not be replaced one by one. */
+/* A voter counts toward the quorum if it is at least as healthy as a majority of the current
+ * voters.  If a fixed level of health were required, a cluster whose disks are all full could not
+ * replace its members one by one. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof)
 {
     const struct configuration *current = configs_current(node);
     enum health worst = health_of_majority(node, &current->members);
     if (worst < HEALTH_DEFRAGMENTING)
         worst = HEALTH_DEFRAGMENTING;
-    /* Check the voters' health before appending an entry for them to store. Otherwise a promotion
-     * that cannot succeed would keep appending entries. */
+    /* First check only the health of the new voters, before plan_request_proof appends a test entry
+     * for them to store.  Otherwise a promotion that cannot succeed would append an entry on every
+     * attempt. */
     enum err err = check_majority(node, plan, &plan->to, worst, 0);
     if (err != OK)
         return err;
@@ -110,8 +113,8 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proo
     return err == OK ? check_majority(node, plan, &plan->to, worst, proof) : err;
 }
 
-/* The learner must have disk space for all data, including the reserve for deleting that data. A
- * voter without that space could block all writes of the cluster. */
+/* A learner may be promoted only if it has disk space for all data, plus the reserve that is needed
+ * to delete that data.  A voter without that space could block all writes of the cluster. */
 bool plan_is_promotable(const struct node *node, raft_id id)
 {
     if (health_of(node, id) > HEALTH_FULL)
@@ -159,9 +162,9 @@ void plan_remove(struct configuration *c, raft_id id)
             c->replaces[i] = 0;
 }
 
-/* Removes the member `old`, which `successor` replaces. If `old` is a learner that was itself meant
- * to replace a third member, that member is removed too, and so on. So the result does not depend
- * on which of the two learners catches up first. */
+/* Removes the member `old`, which `successor` replaces.  `old` may itself be a learner that was
+ * meant to replace a third member.  Then the third member is removed too, and so on along the
+ * chain.  This gives the same result whether `old` or `successor` catches up first. */
 static void remove_replaced(struct configuration *c, raft_id old, raft_id successor)
 {
     while (old != successor) {
@@ -199,7 +202,7 @@ enum err plan_promote(struct plan *plan, raft_id id)
 static raft_id new_member_id(struct node *node)
 {
     node->next_request++;
-    /* The next lines scramble this number with the splitmix64 hash function. */
+    /* Mix the seed, the counter and the time with the splitmix64 hash function. */
     uint64_t z = node->config.seed + node->next_request + node_now(node);
     z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
     z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
@@ -216,12 +219,12 @@ bool plan_has_learner_at(const struct node *node, const char *raft_addr)
     return false;
 }
 
-/* Checks whether another member has the address of the new member, which is at position `newcomer`
- * of the plan.
+/* Handles the case that another member already has the new member's address.  The new member is at
+ * position `newcomer` in the planned configuration.
  *
- * A learner that has lost its data directory joins again from the same address, with a new id. So
- * an old learner at that address is removed if it is down, and the new member takes over what was
- * planned for it. Any other conflict is an error. */
+ * A learner that has lost its data directory joins again from the same address, with a new id.  So
+ * if the other member is a learner that is down, it is removed, and the new member inherits its
+ * `stays` and `replaces` settings.  Any other conflict is an error. */
 static enum err resolve_address_conflict(struct node *node, struct plan *plan,
                                          const struct member_change *change, uint32_t newcomer)
 {
@@ -251,10 +254,10 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
     return OK;
 }
 
-/* Returns the position in `c` of a learner that already stands for the joining node, or -1 if there
- * is none. An earlier copy of the node's request may have added that learner, which then has the
- * same incarnation (the random id of a data directory). Or an operator has added the learner in
- * advance, and it has no incarnation yet. */
+/* Returns the position in `c` of a learner that was already added for the joining node, or -1 if
+ * there is none.  If an earlier copy of the join request added the learner, it has the node's
+ * incarnation (the random id of its data directory).  If an operator added the learner in advance,
+ * it has no incarnation yet. */
 static int find_own_learner(const struct node *node, const struct configuration *c,
                             const struct member_change *change, raft_id replaces)
 {
@@ -404,9 +407,10 @@ static enum err plan_request(struct node *node, struct plan *plan,
     return refuse(plan, ERR_BAD_REQUEST, "not a valid membership change");
 }
 
-/* A new witness is added as a learner, and promoted later. If that promotion would be invalid, for
- * example because there is another witness, the learner would wait forever. So the promotion is
- * tried here on a copy of the plan, and the request is refused if it fails. */
+/* Plans a membership change.  A new witness (a voter without data) joins as a learner and is
+ * promoted later.  If the promotion is invalid, for example because the cluster already has a
+ * witness, the learner would wait forever.  So try the promotion now on a copy of the plan, and
+ * refuse the request if it fails. */
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change)
 {
     static struct plan later;
@@ -442,8 +446,9 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
     for (const struct node_member *at = members; at < members + n; at++) {
         const struct peer *peer = peers_find(node, at->id);
         uint16_t supported = peers_supported_version(node, at->id);
-        /* Only a message that arrived after the request counts. Since an earlier message, the
-         * member may have been restarted with another version of the program. */
+        /* Only a message that arrived after `asked_ms` counts as an answer.  An older message
+         * proves nothing, because the member may since have restarted with another version of the
+         * program. */
         bool has_answered = at->id == node->config.identity.id ||
                             (peer != NULL && peer->last_contact_ms > asked_ms);
         const char *name = at->name[0] != '\0' ? at->name : at->raft_addr;
@@ -469,8 +474,9 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
 
 /* ---- proposing */
 
-/* The last change must be applied as well as committed. Applying it records the ids of removed
- * members, and those ids must never be added again (known bug B37 in docs/internals/TESTING.md). */
+/* A new membership change must wait until the previous change is applied, and not just committed.
+ * Applying a change records the ids of removed members, which must never be added again (pitfall
+ * B37 in docs/internals/TESTING.md). */
 bool plan_can_propose(const struct node *node)
 {
     bool committed;

@@ -34,17 +34,20 @@ bool plan_is_promotable(const struct node *node, raft_id id);
 /* Initialises the plan with the configuration that `change` asks for. If the request is invalid,
  * returns an error and sets plan->why. */
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
-/* Initialises a plan that raises the cluster version (MEMBER_FINALIZE). Sets `*awaits_answers` if
- * some member has sent no message since the request arrived at `asked_ms`. A later call may then
- * have another result. */
+/* Initialises a plan that raises the cluster version (MEMBER_FINALIZE).  `asked_ms` is the time at
+ * which the request arrived.  Sets `*awaits_answers` if some member has not been heard from since
+ * then, in which case a later call may give a different result. */
 enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
                        bool *awaits_answers);
-/* Checks that the cluster works both before and after the change. Healthy majorities of the current
- * and of the new voters must have stored the log entry `proof`, which is the first entry after the
- * request. Returns ERR_QUORUM_AT_RISK until they have. */
+/* Checks that the cluster has a working majority both before and after the membership change.
+ * `proof` is the index of the first log entry appended after the request arrived.  The current
+ * voters and the new voters must each have a healthy majority that has stored that entry.  Returns
+ * ERR_QUORUM_AT_RISK until they have. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof);
-/* Appends an empty entry, unless the log already has one at or after the index `proof`. A later
- * plan_check_quorum can then see which members have stored it. */
+/* Appends a no-op entry, so that a later plan_check_quorum can see which members have stored it.
+ * Does nothing if the log already has a no-op or configuration entry at or after the index `proof`.
+ * Also does nothing while the last such entry is uncommitted, or while several log writes are
+ * pending. */
 void plan_request_proof(struct node *node, raft_index proof);
 bool plan_has_learner_at(const struct node *node, const char *raft_addr);
 /* If the plan removes this node, begins to transfer the leadership, so that the cluster need not

@@ -1,11 +1,13 @@
 /* peer_identity.c - checks that the sender of a message is the member that it claims to be.
  *
  * Each data directory has a random id, its *incarnation*, and the log records the incarnation of
- * each member. So a node whose disk was wiped cannot come back under its old member id and vote
- * twice, even towards nodes that have never met it (known bug B37 in docs/internals/TESTING.md).
+ * each member.  So a node whose disk was wiped cannot come back under its old member id and vote
+ * twice.  Even nodes that have never met it detect the change.  This avoids the pitfall listed as
+ * B37 in docs/internals/TESTING.md.
  *
- * The Raft core already ignores votes and acknowledgements from another incarnation. This file also
- * sends such a node a *refusal*, a message with the reason. refusals.h says how the node reacts. */
+ * The Raft core already ignores votes and acknowledgements from the wrong incarnation.  In
+ * addition, this file answers their sender with a *refusal*, a message that gives the reason.
+ * refusals.h says how the refused node reacts. */
 #include "peer_identity.h"
 
 #include "../peers.h"
@@ -25,8 +27,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A refusal begins with one of these words, from which the refused node learns the reason. Both
- * nodes log the message, so its text must make clear which of them it is about. */
+/* A message that refuses a peer begins with one of these words, which tell the peer the reason.
+ * Both this node and the peer log the message, so its text must make clear which node it is
+ * about. */
 static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
                   RECOVERED[] = "recovered", KNOWN[] = REFUSAL_KNOWN;
 
@@ -58,18 +61,18 @@ static void list_members(const struct node *node, char *out, size_t size)
                                  current->raft_addr[i]);
 }
 
-/* Whether the log records a different data directory for the sender than the one that the sender
- * now has. */
+/* Returns true if the sender's incarnation (the random id of its data directory) differs from the
+ * one that the log records for the sender. */
 static bool has_other_incarnation(const struct node *node, const struct envelope *envelope)
 {
     raft_incarnation recorded = configs_incarnation(node, envelope->from);
     return recorded != 0 && recorded != raft_incarnation_of(envelope->incarnation);
 }
 
-/* Whether the newest configuration in the log gives `raft_addr` to a voter other than this node. An
- * address that a voter has moved to since then does not count. This node's own address is excluded
- * because a sender that claims it is merely misconfigured, for example with "localhost" on two
- * machines. */
+/* Returns true if `raft_addr` is the address of another voter in the log's newest configuration.
+ * If a voter has moved since then, its new address does not count.  This node's own address does
+ * not count either, because a sender that claims it is merely misconfigured, for example with
+ * "localhost" on two machines. */
 static bool is_logged_address_of_other_voter(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
@@ -80,9 +83,12 @@ static bool is_logged_address_of_other_voter(const struct node *node, const char
     return false;
 }
 
-/* Adds an unknown sender to the table of peers, or returns NULL if that is not possible. Also sends
- * it an empty message, to make it check this node's identity. If the sender knows this node's id
- * with another data directory, its refusal will say so. */
+/* Adds an unknown sender to the table of peers, and returns the new peer.  Returns NULL if the
+ * sender cannot be added.
+ *
+ * Also sends the peer an empty message, which makes the peer check this node's identity.  If the
+ * peer knows this node's id with a different data directory, it refuses the message and gives that
+ * reason. */
 static struct peer *add_unknown_peer(struct node *node, const struct envelope *envelope)
 {
     struct peer *peer = NULL;
@@ -99,15 +105,17 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
 static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
-    /* A member of another cluster has contacted this node, so it takes this node for one of its
-     * own. If this node has founded its cluster alone, it may have lost its disk and started again
-     * with its old flags. Contact the sender, whose refusal will show whether that is so. */
+    /* The sender belongs to another cluster, but believes that this node is a member of it.  If
+     * this node has founded its own cluster alone, the sender may be right: this node may have lost
+     * its disk and restarted with its old flags.  To find out, contact the sender, and see which
+     * reason it gives for refusing this node. */
     if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
     else if (refusals_is_lone_founder(node))
         add_unknown_peer(node, envelope);
-    /* Check whether this cluster lists the sender as a member. Match the address as well as the id,
-     * because a member that has replaced the original one at that address has a different id. */
+    /* The sender belongs to another cluster.  Check whether this cluster still lists the sender as
+     * a member, either by its id or by its address.  The address matters because a member that has
+     * replaced an earlier one keeps the address, but gets a new id. */
     if (has_other_incarnation(node, envelope) ||
         (!configs_bootstrapping(node) &&
          is_logged_address_of_other_voter(node, envelope->raft_addr))) {
@@ -155,9 +163,10 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
     const struct peer *peer = peers_find(node, envelope->from);
     if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
         return false;
-    /* A node with an empty data directory derives its id from its address. Suppose that this id was
-     * removed, but a voter with another id now has the address. Then the sender is that voter,
-     * which has already replaced the original member once, and has lost its disk again. */
+    /* The sender's id was removed, but a voter with another id may now have the sender's address.
+     * In that case the sender is that voter, and has lost its disk.  With an empty data directory
+     * it has derived its id from its address, which gives the id of the original member that it
+     * once replaced. */
     if (is_logged_address_of_other_voter(node, envelope->raft_addr))
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory", REPLACED,
@@ -169,9 +178,9 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
 }
 
 /* If the sender's program is too old for the cluster version, writes the refusal to `why` and
- * returns true. Such a program could not apply the log. Only the applied version counts: an
- * uncommitted entry that raises the version may still have to be overwritten by a leader with the
- * older program. */
+ * returns true.  Such a program could not apply the log.  The check uses the cluster version that
+ * has been applied.  An entry that raises the version may still be uncommitted, and a leader that
+ * runs the older program must be able to overwrite it. */
 static bool refuse_outdated(const struct node *node, const struct envelope *envelope, char *why)
 {
     const struct config_at *applied = &node->configs->at[0];
@@ -186,9 +195,9 @@ static bool refuse_outdated(const struct node *node, const struct envelope *enve
     return true;
 }
 
-/* Whether `id` belonged to the previous member at this node's address. Peers keep sending messages
- * for that member here for a while, which is no error. Until this node finds itself in a
- * configuration, it cannot tell, and returns true. */
+/* Returns true if `id` belonged to the previous member at this node's address.  For a while, peers
+ * keep sending that member's messages to this node, and that is not an error.  Also returns true
+ * while this node is not yet in the configuration, because it cannot tell then. */
 static bool is_predecessor(const struct node *node, raft_id id)
 {
     if (configuration_slot(configs_current(node), node->config.identity.id) < 0)
@@ -222,10 +231,10 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         snprintf(why, REFUSAL_MAX, "the sender has the id of this node");
         return VERDICT_REFUSED;
     }
-    /* Messages from unknown senders are accepted. The sender may be the leader of a later
-     * configuration: "servers process incoming RPC requests without consulting their current
-     * configurations" (thesis 4.1). Or the sender was removed and does not know it yet (known bug
-     * B10 in docs/internals/TESTING.md). */
+    /* Accept messages from unknown senders.  The sender may be the leader of a later configuration:
+     * "servers process incoming RPC requests without consulting their current configurations"
+     * (thesis 4.1).  It may also be a removed member that has not learned of its removal (case B10
+     * in docs/internals/TESTING.md). */
     struct peer *peer = peers_find(node, envelope->from);
     if (peer == NULL)
         peer = add_unknown_peer(node, envelope);

@@ -49,11 +49,11 @@ static bool refuses(const struct node *node, const struct peer *peer)
            node_now(node) < peer->refused_ms + REFUSAL_VALID_MS;
 }
 
-/* Whether `peer` counts towards a majority of voters that refuse this node.
+/* Returns true if `peer` counts as a voter when we check whether a majority has refused this node.
  *
- * In a joint configuration the new voters count, because that may be the last configuration that a
- * removed node has received. A node that has lost its state has no configuration, so it counts all
- * members that it remembers. */
+ * A joint configuration may be the last one that a removed node has received.  In that case the
+ * voters of the new configuration count.  A node that has lost its state has no configuration, so
+ * it counts all members that it remembers. */
 static bool counts_as_voter(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -61,8 +61,9 @@ static bool counts_as_voter(const struct node *node, const struct peer *peer)
     return node->modes.stateless ? peer->member : slot >= 0 && current->members.at[slot].voter;
 }
 
-/* Whether a majority of the voters has recently refused this node. Returns false while this node
- * has a leader that accepts it, because the leader has the newest configuration. */
+/* Returns true if a majority of the voters has recently rejected this node as removed or replaced.
+ * Returns false while this node has a leader that accepts it, because the leader has the newest
+ * configuration. */
 static bool is_refused_by_majority(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
@@ -103,9 +104,10 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
     bool is_founder = refusals_is_lone_founder(node);
     bool is_empty = has_no_data(node);
     bool says_removed = begins_with(*why, removed_prefix);
-    /* REFUSAL_KNOWN says that another cluster lists this node as a member. That is expected after
-     * `holdfast recover` or `restore`. So it counts only if this node is empty or has founded a
-     * cluster alone, as happens after the loss of a disk. */
+    /* With REFUSAL_KNOWN, the peer says that it is in a different cluster than this node, and that
+     * its cluster still lists this node as a member.  That is expected after `holdfast recover` or
+     * `restore`.  So treat it as a sign that this node was replaced only if this node has no data
+     * or has founded a cluster alone, as happens after the loss of a disk. */
     bool says_replaced = begins_with(*why, REFUSAL_REPLACED) ||
                          ((is_founder || is_empty) && begins_with(*why, REFUSAL_KNOWN));
     if (peer == NULL || !(says_removed || says_replaced))
@@ -123,8 +125,9 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
     return REFUSAL_DISPUTES;
 }
 
-/* This function needs no timer of its own, because the periodic status reports wake the event loop
- * every second. */
+/* While this node's membership is disputed, regularly contacts the peers that refuse it, and ends
+ * the dispute once none does.  No timer is needed, because the periodic status reports wake the
+ * event loop every second. */
 void refusals_run(struct node *node)
 {
     bool is_refused = false;

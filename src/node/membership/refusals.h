@@ -1,19 +1,19 @@
-/* refusals.h - decides what a node does when peers reject its messages, saying that it was removed
- * from the cluster or replaced by another data directory.
+/* refusals.h - decides what a node does when peers reject its messages.  A rejection says that the
+ * node was removed from the cluster, or that its data directory was replaced by another.
  *
- * A peer may be faulty, so the word of one peer must not stop a node that has data:
+ * A peer may be faulty, so a single peer must not be able to stop a node that has data:
  *
- *     this node                                  believes                  and then
- *     has no data yet                            any peer                  stops
- *     has founded a cluster alone, and has data  any peer, for a while     is disputed
- *     is any other member                        a majority of the voters  stops
+ *   if this node                         and is rejected by         then it
+ *   has no data yet                      any peer                   stops
+ *   founded a cluster alone, has data    any peer, for a while      becomes disputed
+ *   is any other member                  a majority of the voters   stops
  *
- * The second row is for a node that has founded a cluster alone, which others have joined later. If
- * that node loses its disk, its old flags make it found a second cluster. The second cluster may
- * accept a write before the first cluster contacts it.
+ * A *disputed* node serves no clients, but keeps running.  It contacts the rejecting peer every
+ * second, and serves again once the rejections have ended.
  *
- * A *disputed* node serves no clients, but keeps running. It contacts the refusing peer every
- * second, and serves again once the refusals have ended. */
+ * The second row covers this case: a node founds a cluster alone, and others join later.  The node
+ * then loses its disk, and restarts with its old flags, so it founds a second cluster.  The second
+ * cluster may accept a write before the first cluster contacts it. */
 #ifndef NODE_MEMBERSHIP_REFUSALS_H
 #define NODE_MEMBERSHIP_REFUSALS_H
 
@@ -21,11 +21,12 @@
 
 #include <holdfast/raft.h>
 
-/* A refusal is a message whose first word gives the reason. This word means that the refused node
- * was removed from the cluster. holdfast/peer.h defines further words. */
+/* When a node refuses a peer, the first word of its message gives the reason.  REFUSAL_REMOVED
+ * means that the refused node was removed from the cluster.  holdfast/peer.h defines further
+ * reasons. */
 #define REFUSAL_REMOVED "removed"
-/* This word means that the refused node belongs to another cluster, although the refusing node's
- * cluster lists it as a member. */
+/* A refusal that begins with this word means: "My cluster lists you as a member, but you belong to
+ * a different cluster." */
 #define REFUSAL_KNOWN "known"
 
 enum refusal_outcome {
@@ -35,18 +36,20 @@ enum refusal_outcome {
     REFUSAL_PROVES_REPLACEMENT
 };
 
-/* Records that the peer `by` has refused this node with the message `*why`, and returns what
- * follows from all recent refusals. With REFUSAL_PROVES_REMOVAL, `*why` is advanced past its first
- * word. */
+/* Records that the peer `by` has refused this node with the message `*why`, and returns the
+ * conclusion to draw from all recent refusals.  If the result is REFUSAL_PROVES_REMOVAL, `*why` is
+ * advanced past the message's first word, "removed". */
 enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **why);
-/* While this node is disputed (see above), contacts the refusing peers every second. Lets the node
- * serve clients again when no peer has refused it for a while. */
+/* A node is *disputed*, and serves no clients, while a peer rejects its messages because another
+ * cluster lists it as a member.  This function contacts those peers every second, and lets the node
+ * serve clients again once no peer has rejected it for a while. */
 void refusals_run(struct node *node);
 
 /* Whether this node has founded an empty cluster alone, and is still that cluster's only member. */
 bool refusals_is_lone_founder(const struct node *node);
-/* Whether `cluster` is the id that this node's initial members get when they found an empty
- * cluster. A cluster that is restored from a backup gets another id. */
+/* Returns true if `cluster` is the id that this node's initial members would get by founding a new,
+ * empty cluster.  That id is computed from their member ids.  A cluster that is restored from a
+ * backup has a different id. */
 bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster);
 
 #endif

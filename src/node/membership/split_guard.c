@@ -1,9 +1,9 @@
 /* split_guard.c - detects that `holdfast recover` or `restore` has created a newer copy of a
  * cluster while the old cluster still runs.
  *
- * The new cluster only reports the old one. A member of the old cluster may be *fenced*: it stops
- * voting and serving clients, so that the two clusters do not both accept writes. split_guard.h has
- * the rules. */
+ * A member of the new cluster only reports the conflict.  A member of the old cluster may be
+ * *fenced*: it stops voting and serving clients, so that the two clusters do not both accept
+ * writes.  split_guard.h has the rules. */
 #include "split_guard.h"
 
 #include "../peers.h"
@@ -31,27 +31,31 @@
 static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
 
 struct split {
-    /* Time without a leader counts only from this moment: the start of this process, or the last
-     * time that this node ceased to be fenced. */
+    /* When this node measures how long it has had no leader, it ignores the time before this
+     * moment.  This is the start of the process, or the end of the last period in which the node
+     * was fenced (barred from serving; see split_guard.h). */
     uint64_t counting_from_ms;
-    /* Since this time the node has always had a leader, apart from elections of ordinary length. 0
-     * if it has had none yet, or none for too long. */
+    /* The start of the current period in which the node has had a leader.  An election of ordinary
+     * length does not end the period.  It is 0 if the node has not had a leader yet, or has been
+     * without one for too long. */
     uint64_t serving_ms;
-    /* Identifies a newer copy of the cluster that was created while this cluster was serving, as in
-     * a recovery drill. That copy never stops this node. */
+    /* Identifies a newer cluster that was restored or recovered from this cluster's data while this
+     * cluster kept serving, as in a recovery drill.  Contact with that newer cluster never makes
+     * this node stop serving. */
     struct lineage drill;
     struct other_cluster other; /* The other cluster that this node was last in contact with. */
     uint64_t other_ms;          /* When that contact was, or 0 if there has been none. */
-    /* The voter's address at which a newer copy of this cluster has answered. It is "" if there was
-     * no such answer, or once this cluster has shown that it still has a stable leader. */
+    /* If a newer (restored or recovered) copy of this cluster has answered at the address of one of
+     * our voters, this is that address.  Otherwise it is "".  It is reset to "" once this cluster
+     * has shown that it still has a stable leader. */
     char superseded_at[ADDRESS_MAX + 1];
     struct lineage met; /* Identifies the newer cluster that has answered at `superseded_at`. */
-    uint64_t met_ms;    /* When that newer cluster first answered. */
+    uint64_t met_ms;    /* When the cluster in `met` first answered. */
     /* True if this node has logged that a newer cluster is running, and has not yet logged that it
      * is gone. */
     bool is_logged;
-    /* When this node stopped serving because of a newer cluster. If an earlier process did so, this
-     * is the start of this process. */
+    /* When this node stopped serving because it met a newer cluster.  If that happened before the
+     * last restart, this is the time at which this process started. */
     uint64_t fenced_ms;
     /* When a newer cluster last answered, or else when this process started. */
     uint64_t newer_answer_us;
@@ -65,8 +69,8 @@ static void note_other(struct node *node, const char *raft_addr, bool is_newer)
     split->other_ms = node_now(node);
 }
 
-/* The other cluster is no longer reported once a member of this cluster is in contact from the same
- * address, because the other cluster must then have left that address. */
+/* Returns NULL if a member of this cluster has since been heard from at the other cluster's
+ * address.  The other cluster must then have left that address. */
 const struct other_cluster *split_other_cluster(const struct node *node)
 {
     const struct split *split = node->split;
@@ -83,8 +87,9 @@ const struct other_cluster *split_other_cluster(const struct node *node)
 
 /* ---- on a member of the new cluster */
 
-/* A restored cluster that still waits for its founding members cannot serve yet. So it does not
- * claim to have replaced the old cluster. */
+/* Appends this cluster's origin and founding time to the refusal in `why`, which tells a member of
+ * the old cluster that a recovered or restored cluster has replaced it.  A restored cluster that is
+ * still waiting for its initial members appends nothing, because it cannot serve yet. */
 void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct lineage *lineage = &node->config.identity.lineage;
@@ -146,11 +151,12 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
     split_run(node);
 }
 
-/* Whether this cluster has been serving since before the newer copy of it was created. In that case
- * it had not lost its majority, and the recovery was only a drill.
+/* Whether this cluster has been serving since before `holdfast recover` or `restore` created the
+ * newer cluster.  If so, this cluster had not lost its majority, and the recovery was only a drill.
  *
- * This compares the wall clocks of two machines. A wrong clock can mislead only a member that has a
- * leader, and that member still raises an alarm about the newer cluster. */
+ * The test compares the wall clocks of two machines.  A wrong clock does limited harm: it can
+ * mislead only a member that has a leader, and that member still raises an alarm about the newer
+ * cluster. */
 static bool is_drill(const struct node *node)
 {
     const struct split *split = node->split;
@@ -201,11 +207,13 @@ static void end_fence(struct node *node, const char *reason)
     log_info("this node is no longer fenced", "why=\"%s\"", reason);
 }
 
-/* Whether a voter of this cluster runs again at the address where the newer cluster had answered.
+/* Whether a voter of this cluster is back at the address where the newer (recovered or restored)
+ * cluster was found.
  *
- * The voter must have answered a status report on a connection that this node has opened. A process
- * that connects to this node can claim any address. The answer must also come well after the newer
- * cluster's last answer, because that cluster may still hold the address of another voter. */
+ * The voter must have answered a status report on a connection that this node opened, because an
+ * incoming connection can claim any address.  The newer cluster may still hold another voter's
+ * address, so the voter's answer must also come an election timeout after that cluster's last
+ * answer. */
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
@@ -218,9 +226,10 @@ static bool has_voter_returned(const struct node *node)
     return false;
 }
 
-/* Whether a majority of the voters has reported a stable leader since this node was fenced. A
- * heartbeat would not be enough, because its sender may be an old leader that was only
- * suspended. */
+/* This node is fenced: it has stopped serving because a newer cluster seemed to have replaced its
+ * own.  Returns true if a majority of the voters has reported a stable leader since then.  A
+ * heartbeat alone would not prove that the cluster still works, because it may come from an old
+ * leader that was only suspended. */
 static bool does_majority_serve(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -242,19 +251,21 @@ static void review_fence(struct node *node)
         node->split->superseded_at[0] = '\0';
         node->modes.abstains = false;
     } else if (does_majority_serve(node)) {
-        /* The newer cluster may still be running. So this node stays out of elections until it has
-         * had a stable leader itself, which split_run checks. */
+        /* The newer copy of the cluster may still be running, so leave `abstains` set.  This node
+         * then stays out of elections until split_run sees that it has a stable leader. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }
 
-/* After a newer copy of the cluster has answered, decides whether this node keeps serving or is
- * fenced, which means that it stops voting and serving.
+/* A cluster that was restored or recovered from this one may supersede it.  Once such a newer
+ * cluster has answered, this function decides whether this node keeps serving or is fenced (stops
+ * voting and serving).
  *
- * The node keeps serving if its own cluster has a stable leader: one that has lasted for as long as
- * an election may take. A younger leader proves nothing, because an election can finish just before
- * the newer cluster answers, when a partition heals. The leader must also last that long after the
- * newer cluster's first answer, because a member takes a while to notice that its leader is dead.
+ * The node keeps serving only if its own cluster has a stable leader.  The leader must have lasted
+ * for the longest time that an election may take, counted from each of two events:
+ *   - Its election.  When a partition heals, an election can finish just before the newer
+ *     cluster answers.
+ *   - The newer cluster's first answer.  A member takes a while to notice a dead leader.
  *
  * This function needs no timer, because the status reports wake the event loop every second. */
 void split_run(struct node *node)

@@ -1,6 +1,7 @@
-/* survivors.c - detects that a new cluster has formed at the addresses of this node's voters,
- * without this node's data. This node is then a *survivor* of the earlier cluster. The file also
- * keeps the reports that survivors send. survivors.h has an example. */
+/* survivors.c - detects that a new cluster, which lacks this node's data, has formed at the
+ * addresses of the voters in this node's configuration.  This node is then a *survivor* of the
+ * earlier cluster.  This file also stores the reports that other survivors send.  survivors.h has
+ * an example. */
 #include "survivors.h"
 
 #include "../peers.h"
@@ -16,8 +17,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Reports about members of an earlier cluster whose voters' addresses a new cluster has taken over.
- * Most nodes never get such a report, so the struct is allocated with the first one. */
+/* Reports about survivors.  A survivor is a member of an earlier cluster that has found a new
+ * cluster at the address of one of its voters.  Most nodes never get such a report, so this struct
+ * is allocated when the first report arrives. */
 struct survivors {
     uint32_t n;
     struct survivor_report {
@@ -29,9 +31,10 @@ struct survivors {
 
 /* ---- has another cluster taken over the address of one of this node's voters? */
 
-/* Whether this node currently connects to `raft_addr` to reach a voter, even if the voter has only
- * claimed that address in a message. That is enough to raise an alarm. To stop this node from
- * serving, split_guard.c requires an address from the log. */
+/* Returns true if this node currently uses `raft_addr` to reach a voter.  The address may come from
+ * the voter's own message instead of from the log.  Such an address is good enough for raising an
+ * alarm.  split_guard.c, which can stop this node from serving, trusts only addresses from the
+ * log. */
 static bool is_current_address_of_voter(const struct node *node, const char *raft_addr)
 {
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
@@ -40,11 +43,13 @@ static bool is_current_address_of_voter(const struct node *node, const char *raf
     return false;
 }
 
-/* Whether `occupant`, the node that answers at a voter's address, is not a member of this cluster.
+/* Returns true if `occupant`, the node that answers at a voter's address, is not a member of this
+ * cluster.
  *
- * An equal cluster id proves nothing, because the id is computed from the founding members'
- * addresses. But within one cluster, a member id is never used with a second data directory
- * (incarnation), and never returns after its removal. */
+ * A matching cluster id is not enough: the id is computed from the founding members' addresses, so
+ * a new cluster on the same addresses has the same id.  But within one cluster, a member id is
+ * never used with a second data directory (incarnation), and is never used again after the member's
+ * removal. */
 static bool is_outsider(const struct node *node, const struct occupant *occupant)
 {
     raft_incarnation recorded = configs_incarnation(node, occupant->id);
@@ -53,17 +58,17 @@ static bool is_outsider(const struct node *node, const struct occupant *occupant
            statemachine_was_removed(node->sm, occupant->id);
 }
 
-/* Whether the node that answers at a voter's address belongs to a second cluster that should be
- * reported. A single wiped or removed node does not: it has no leader, and stops when the members
- * refuse it. A running cluster that `recover` or `restore` has given a new id is not reported here
- * either, because split_guard.c handles that case. */
+/* Returns true if `occupant`, the node that answers at a voter's address, belongs to a second
+ * cluster that should be reported.  A single wiped or removed node is not such a cluster: it has no
+ * leader, and stops when the members refuse it.  A running cluster created by `holdfast recover` or
+ * `holdfast restore` is not reported either, because split_guard.c handles that case. */
 static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
 {
     if (!is_outsider(node, occupant))
         return false;
     if (occupant->bootstrapping)
-        /* Report a cluster that is not running yet only if it was restored from a backup. It may be
-         * waiting for this node. */
+        /* The other cluster is still forming.  It counts as a rival only if it was restored or
+         * recovered, because it may then be waiting for this node. */
         return occupant->has_lineage;
     bool has_other_id = occupant->cluster != node->config.identity.cluster;
     return occupant->has_leader && !(has_other_id && occupant->has_lineage);
@@ -105,8 +110,8 @@ static void log_alarm(const struct node *node, const struct survivor *survivor)
                   "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
 }
 
-/* The earlier cluster had at most MEMBERS_MAX members, so reports from further addresses are
- * ignored. */
+/* Records a report from a survivor, which is a member of an earlier cluster.  That cluster had at
+ * most MEMBERS_MAX members, so reports from any further addresses are ignored. */
 void node_note_survivor(struct node *node, const struct survivor *survivor)
 {
     if (node->survivors == NULL)
@@ -126,12 +131,12 @@ void node_note_survivor(struct node *node, const struct survivor *survivor)
     }
 }
 
-/* Whether a report about a second cluster should be dropped. A report expires unless it is
- * repeated. It is dropped at once when a member of this cluster runs at the other cluster's
+/* Returns true if a report that a second cluster exists should be dropped.  A report expires unless
+ * it is repeated.  It is also dropped once a member of this cluster runs at the other cluster's
  * address, so that `holdfast doctor` does not repeat advice that has been followed.
  *
- * A node that is still bootstrapping cannot use the second rule. It has not recorded the members'
- * data directories yet, so it takes the other cluster's node for a member. */
+ * A node that is still bootstrapping only lets reports expire.  It has not recorded the members'
+ * data directories yet, so it would mistake the other cluster's node for a member. */
 static bool is_obsolete(const struct node *node, const struct survivor_report *report)
 {
     const struct survivor *survivor = &report->survivor;

@@ -1,11 +1,14 @@
 /* apply_log.c - applies committed entries to the state machine, and decides when to flush the
  * changes from memory to the state's file.
  *
- * Each iteration applies only a limited amount, possibly part of one entry, so that peers and
- * clients are served in between. A flush is never needed for durability, because the log has the
- * entries. So flushes are delayed, to save disk writes, until --flush-interval has passed, the
- * node is idle, memory or disk space runs short, or a restart would have too much to apply
- * again. */
+ * Each iteration of the event loop does only a limited amount of applying, possibly part of one
+ * entry, so that peers and clients are served in between.  A flush is never needed for durability,
+ * because the log has the entries.  To save disk writes, a flush is therefore delayed until one of
+ * these holds:
+ *   - --flush-interval has passed,
+ *   - the node is idle,
+ *   - memory or disk space runs short, or
+ *   - a restart would have too many entries to replay. */
 #include "apply_log.h"
 
 #include "../modes.h"
@@ -38,28 +41,36 @@ enum {
      * before that would take more than about a second. */
     REPLAY_ENTRIES_MAX = 300 * 1000,
     REPLAY_BYTES_MAX = 256 * 1024 * 1024,
-    /* Pages are read in advance for at most this many entries after the applied one. */
+    /* The state's pages are prefetched from disk for at most this many entries beyond the last
+     * applied entry. */
     PREFETCH_ENTRIES_MAX = 1024,
-    /* At most this many page reads are pending, because the reads of clients queue behind them. */
+    /* At most this many prefetch reads may be pending, because page reads for clients have to queue
+     * behind them. */
     PREFETCH_PAGES_MAX = 256,
 };
 
 struct applying {
     apply_fn *fn;
-    bool is_behind;      /* True if the last iteration used up its time for applying. */
+    /* True if the last iteration of the event loop used up its time budget for applying entries. */
+    bool is_behind;
     uint64_t applied_ms; /* The time at which an entry was last applied. */
-    /* The time since which the write buffer has held changes that no flush has begun to write. */
+    /* The time from which --flush-interval counts: when the last flush ended, or when an entry was
+     * last applied to an empty write buffer. */
     uint64_t unsaved_ms;
-    /* The time at which a full burst of SMALL_FLUSH_BURST small flushes is allowed again. */
+    /* Small flushes are rate-limited by a token bucket of size SMALL_FLUSH_BURST.  This is the time
+     * at which the bucket is full again. */
     uint64_t refilled_ms;
-    /* The flush in progress, or NULL. It contains the entries up to `job_applied`. It is passed to
-     * the writer thread (`submitted`) only when the local log has those entries on disk. */
+    /* The flush in progress, or NULL.  It contains the changes of the entries up to `job_applied`.
+     * The job is passed to the writer thread only once the local log has those entries on disk, and
+     * `submitted` is then set. */
     struct state_job *job;
     raft_index job_applied;
     bool submitted;
     uint64_t submitted_us;
-    raft_index prefetched; /* The last entry whose pages were requested in advance. */
-    /* The size of the entries that were applied since the last flush began. */
+    /* The last log entry for which we have prefetched the state's pages from disk. */
+    raft_index prefetched;
+    /* The total size of the entries applied since the state's last flush began.  After a crash,
+     * they would have to be applied again. */
     uint64_t replay_bytes;
 };
 
@@ -103,8 +114,9 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     enum err err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
     uint64_t spent = granted - work;
     node->work = log_writer_should_yield(node, index) ? 0 : node->work - spent;
-    /* ERR_FOREIGN means that this program does not know the entry. Entries are checked for that
-     * before they are stored and at each start, so the log must be damaged. */
+    /* ERR_FOREIGN means that this program does not understand the entry.  Such an entry cannot be
+     * in an intact log, because entries are checked before they are stored, and again at each
+     * start.  So the log must be damaged. */
     if (err == ERR_FOREIGN)
         panic(EXIT_STATUS_CORRUPT,
               "log entry %" PRIu64 " has %s; stopping and leaving the data untouched", index,
@@ -217,8 +229,8 @@ uint64_t apply_deadline(const struct node *node)
      * the node when they finish. */
     if (applying->job != NULL || !modes_can_flush(node) || !statemachine_unsaved(node->sm))
         return UINT64_MAX;
-    /* The first flush is urgent: until then, a node that has joined would not know its cluster
-     * after a restart. */
+    /* The first flush of the state is urgent.  If a newly joined node restarted before that flush,
+     * it would not know its cluster. */
     bool is_first = statemachine_durable(node->sm) == 0;
     if (is_first || node->modes.stopping || flush_is_due(node) || statemachine_urgent(node->sm) ||
         is_flush_demanded(node) || space_wants_flush(node) || is_replay_too_long(node))
@@ -236,8 +248,8 @@ void apply_flush(struct node *node)
         if (is_flush_small(node) && node_now(node) >= idle_deadline(node))
             applying->refilled_ms =
                 max_u64(applying->refilled_ms, node_now(node)) + node->config.flush_ms;
-        /* Record this node's security settings with every flush, because an installed snapshot
-         * brings the settings of its sender. */
+        /* Store this node's security settings in the state with every flush, because installing a
+         * snapshot replaces them with the settings of the snapshot's sender. */
         statemachine_set_protections(node->sm, node->config.protections);
         applying->job = statemachine_seal(node->sm, &applying->job_applied);
         applying->replay_bytes = 0;
@@ -257,7 +269,7 @@ void apply_flushed(struct node *node, struct state_job *job)
     statemachine_flushed(node->sm, job);
     applying->job = NULL;
     applying->submitted = false;
-    /* Changes that were applied during this flush start to age now. */
+    /* For changes that were applied during this flush, --flush-interval counts from now. */
     applying->unsaved_ms = node_now(node);
     node->stats.flushes++;
     histogram_add(&node->stats.flush_us, node_now_us(node) - applying->submitted_us);

@@ -21,8 +21,9 @@ void apply_start(struct node *node);
 /* Called after each entry has been applied. The arguments are valid only during the call. */
 typedef void apply_fn(struct node *node, const struct record *record,
                       const struct command_result *result);
-/* Applies committed entries until this iteration's processor time (node->work) is used up, and
- * calls `fn` for each. Returns true if reads now see a newer state. */
+/* Applies committed entries, and calls `fn` for each.  Stops when the time budget for this
+ * iteration of the event loop (node->work) is used up.  Returns true if reads now see a newer
+ * state. */
 bool apply_run(struct node *node, apply_fn *fn);
 /* If the state is larger than memory, starts to read the pages that the next entries will need, so
  * that applying those entries does not wait for the disk. */
@@ -35,17 +36,17 @@ bool apply_is_flushing(const struct node *node);
 /* Returns the time at which the next flush is due, or UINT64_MAX if none can begin. */
 uint64_t apply_deadline(const struct node *node);
 
-/* Whether the state's file contains all entries up to `index`, and is rid of the old versions of
- * keys that a compaction at `revision` has dropped. */
+/* Returns true if the state's file contains all entries up to `index`, and no longer contains the
+ * old key versions that a compaction at `revision` has dropped. */
 static inline bool node_has_flushed(const struct node *node, raft_index index, uint64_t revision)
 {
     return statemachine_durable(node->sm) >= index &&
            statemachine_durable_swept(node->sm) >= revision;
 }
 
-/* Asks the node to flush the entries up to `index` to the state's file as soon as possible, and to
- * delete the versions that a compaction at `revision` has dropped.  Clients that still read older
- * revisions cannot delay this.  Poll node_has_flushed for the result. */
+/* Asks the node to flush the entries up to `index` to the state's file as soon as possible.  Also
+ * asks it to delete the old versions of keys that the compaction at `revision` has made obsolete,
+ * even if clients are still reading them.  Poll node_has_flushed to learn when both are done. */
 static inline void node_demand_flush(struct node *node, raft_index index, uint64_t revision)
 {
     node->demanded_index = max_u64(node->demanded_index, index);

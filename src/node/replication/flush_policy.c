@@ -1,9 +1,9 @@
-/* flush_policy.c - estimates the memory that the write buffer and its flush need, and compares it
- * with --write-buffer.
+/* flush_policy.c - decides when to flush the write buffer, which holds applied changes in memory.
+ * It estimates the memory that the buffer and its flush need, and compares the estimate with
+ * --write-buffer.
  *
- * Collecting changes for longer saves disk writes, because a page that changes many times is
- * written once. So a flush is due only when memory runs short, or when waiting would save nothing
- * more. */
+ * Delaying a flush saves disk writes, because a page that changes many times is written only once.
+ * So a flush is due only when memory runs short, or when a further delay would save no writes. */
 #include "flush_policy.h"
 
 #include "../space/space.h"
@@ -13,16 +13,18 @@
 
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
-    /* The memory that one unit of work (node->work) may add to a flush: its bytes in the write
-     * buffer, and the LMDB pages for those bytes. */
+    /* The most memory that one unit of processor work (`node->work`) can add to a flush.  It covers
+     * the bytes that the work adds to the write buffer, and the LMDB pages for those bytes. */
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES,
 };
 
-/* Limits on the memory for changes that no flush is writing yet, in eighths of --write-buffer. */
+/* Thresholds for the memory of the buffered changes that are not being flushed yet.  Each is in
+ * eighths of --write-buffer. */
 enum {
-    SWEEP_DURING_FLUSH_EIGHTHS = 3, /* While a flush runs, deleting old versions pauses here. */
-    FLUSH_DUE_EIGHTHS = 5,          /* At this size a flush is due. */
-    OPEN_PART_MAX_EIGHTHS = 6,      /* At this size no more entries are applied. */
+    /* At this size, deleting old versions pauses if a flush is running. */
+    SWEEP_DURING_FLUSH_EIGHTHS = 3,
+    FLUSH_DUE_EIGHTHS = 5,     /* At this size a flush is due. */
+    OPEN_PART_MAX_EIGHTHS = 6, /* At this size no more entries are applied. */
 };
 
 static uint64_t eighths_of_budget(const struct node *node, unsigned eighths)
@@ -35,8 +37,8 @@ static uint64_t rewritten_bytes(const struct node *node, const struct buffer_usa
     return buffer_rewritten_bytes(buffer, &space_last_sample(node)->state);
 }
 
-/* Estimates the memory that flushing this part of the write buffer takes: the part itself, the
- * pages that LMDB writes, and the pages that LMDB must read in order to free them. */
+/* Estimates the memory needed to flush `buffer`.  That is the sum of the buffer itself, the pages
+ * that LMDB writes, and the pages that LMDB must read in order to free them. */
 static uint64_t memory_bytes(const struct node *node, const struct buffer_usage *buffer)
 {
     uint64_t new_pages_bytes = max_u64(buffer->bytes, buffer->charge);
@@ -44,8 +46,9 @@ static uint64_t memory_bytes(const struct node *node, const struct buffer_usage 
     return buffer->bytes + new_pages_bytes + rewritten_bytes(node, buffer) + read_to_free_bytes;
 }
 
-/* The open part may not use all of --write-buffer. When it is flushed, the remaining quarter takes
- * the changes that are applied during that flush. */
+/* The open part of the write buffer, which takes new changes, may use only three quarters of
+ * --write-buffer.  The last quarter is left for the changes that are applied while that part is
+ * being flushed. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -58,9 +61,10 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
     return left == 0 ? 0 : min_u64(work, 1 + left / WORK_FLUSH_BYTES);
 }
 
-/* Deleting old versions (a sweep) could fill the write buffer at once, and the writes of clients
- * would then wait for one flush after another. So a sweep stops at the size at which a flush is
- * due. During a flush, it stops at half of the size that writes may reach. */
+/* Returns how much of the budget `work` may be spent on a sweep, the deletion of old versions.  A
+ * sweep could fill the write buffer at once, and clients' writes would then wait for one flush
+ * after another.  So a sweep stops when the buffer is full enough for a flush.  During a flush, a
+ * sweep may fill only half as much of the buffer as writes may. */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -73,9 +77,9 @@ uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
     return left == 0 ? 0 : flush_limit_work(node, min_u64(work, 1 + rows * WORK_ROW_MIN));
 }
 
-/* Delaying a flush saves disk writes only for existing pages, which may change again. Pages that
- * are appended to the history are written once in any case. So once those are the larger part, a
- * delay would only make the flush longer. */
+/* A flush is due when memory runs short, or when it would consist mostly of data to append to the
+ * history.  A delay saves disk writes only for existing pages, which may change again.  Appended
+ * pages are written once in any case, so a delay would only make the flush longer. */
 bool flush_is_due(const struct node *node)
 {
     struct buffer_usage open, sealed;

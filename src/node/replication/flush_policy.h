@@ -1,17 +1,17 @@
-/* flush_policy.h - keeps applied changes that are not flushed yet within the memory that
- * --write-buffer allows.
+/* flush_policy.h - limits the memory of the write buffer to --write-buffer.  The write buffer holds
+ * the changes that are applied, but not yet flushed to the state's file.
  *
- * The write buffer has an *open* part, which takes new changes, and a *sealed* part, which a flush
- * is writing to the state's file. The limit covers both parts, and the pages that LMDB holds in
- * memory during the flush. */
+ * The buffer has an *open* part, which takes new changes, and a *sealed* part, which a flush is
+ * writing to the file.  The limit covers both parts, and the pages that LMDB holds in memory during
+ * the flush. */
 #ifndef NODE_REPLICATION_FLUSH_POLICY_H
 #define NODE_REPLICATION_FLUSH_POLICY_H
 
 #include "../node_private.h"
 
-/* Returns how much of `work` may be spent on applying entries before the write buffer is full.
- * `work` is processor time, in the units of node->work. 0 means that the caller must wait for a
- * flush. */
+/* `work` is a budget of processor time, in units of about 50 ns.  Returns how much of it may be
+ * spent on applying entries before the write buffer is full.  A result of 0 means that the caller
+ * must wait for a flush. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work);
 /* Returns how much of `work` (processor time, in the units of node->work) may be spent on deleting
  * old versions of keys. Part of the write buffer stays free for the writes of clients. */

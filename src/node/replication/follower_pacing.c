@@ -18,7 +18,8 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/configuration.h>
 
-/* A follower that lacks more entries than this does not count as quick. */
+/* A follower that is more than this many entries behind is not chosen to get new entries
+ * immediately. */
 enum { LAG_MAX = 16 * 1024 };
 
 void pacing_sent(struct node *node, struct peer *peer, raft_index last)

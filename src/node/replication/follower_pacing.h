@@ -1,5 +1,5 @@
-/* follower_pacing.h - lets the leader send new entries at once to the followers that a commit
- * needs, and in delayed batches to the other followers. */
+/* follower_pacing.h - decides when the leader sends new entries to each follower.  The followers
+ * that are needed for a commit get them immediately.  The others get them later, in batches. */
 #ifndef NODE_REPLICATION_FOLLOWER_PACING_H
 #define NODE_REPLICATION_FOLLOWER_PACING_H
 
@@ -8,14 +8,17 @@
 
 #include <holdfast/raft.h>
 
-/* Notes that the entries up to `last` were sent to the peer, to time its acknowledgement. */
+/* Records that the entries up to `last` were sent to the peer, in order to measure how long the
+ * peer takes to acknowledge them. */
 void pacing_sent(struct node *node, struct peer *peer, raft_index last);
-/* Takes a follower's reply to an append, and decides again which followers are the quickest. */
+/* Call with a follower's reply to an append.  Decides again which followers are the quickest, and
+ * so get new entries without delay. */
 void pacing_acknowledged(struct node *node, const struct raft_msg *msg);
-/* Forgets the peer's measured latency, and ends any delay of its entries. Call when the leader
- * changes, or when an append may have been lost. */
+/* Forgets the peer's measured latency, and stops delaying the entries that are sent to the peer.
+ * Call when the leader changes, or when an append may have been lost. */
 void pacing_reset(struct node *node, struct peer *peer);
-/* Sends the entries that are being delayed for this follower, because it is waiting for them. */
+/* Sends at once the entries that are being delayed for the follower `id`.  Call this when that
+ * follower needs the entries to complete a request. */
 void pacing_flush(struct node *node, raft_id id);
 /* Whether new entries are sent to this follower without delay. */
 bool pacing_is_immediate(struct node *node, raft_id id);

@@ -1,9 +1,9 @@
-/* leader_promise.c - stores for how long this node may promise its leader not to vote for another
- * node.
+/* leader_promise.c - stores the maximum duration of this node's promises to its leader.
  *
- * A node that restarts must keep the promises of its previous process, even if --election-timeout
- * is shorter now. So a duration is stored in the log's `meta` table before it is promised, and is
- * lowered only after the old promises have expired. */
+ * A follower promises its leader not to vote for another node for some time.  It must keep that
+ * promise across a restart, even if --election-timeout is shorter afterwards.  So the node stores
+ * the duration in the log's `meta` table before it makes the promise, and lowers the stored value
+ * only after the old promises have expired. */
 #include "leader_promise.h"
 
 #include "log_writer.h"
@@ -20,7 +20,9 @@ static const char ROW[] = "promised_ms";
 
 struct promise {
     uint64_t started_ms;
-    uint32_t longest_ms; /* The longest promise allowed, as it is stored on disk. */
+    /* For how long this node may promise its leader not to vote for another node.  This is the
+     * value that is stored on disk. */
+    uint32_t longest_ms;
     bool saving;
 };
 

@@ -11,16 +11,18 @@
 #include <holdfast/log_store.h>
 
 void promise_start(struct node *node);
-/* Returns the longest time for which this node may promise its leader not to vote for another node.
- * After a restart, the node must not vote for that long. */
+/* A follower promises its leader not to vote for another node for some time.  Returns the longest
+ * time that this node may promise.  After a restart, the node must wait this long before it
+ * votes. */
 uint32_t promise_longest_ms(const struct node *node);
-/* Stores the configured election timeout as the longest promise.  If that is shorter than the
- * stored value, waits until the promises from before the restart have expired. */
+/* Stores the configured election timeout as the value of promise_longest_ms.  A value lower than
+ * the stored one is saved only once the promises made before the restart have expired. */
 void promise_expire(struct node *node, uint64_t now_ms);
-/* Stores the longest promise again, with the same value, unless that write is already pending.
- * probation.c uses this harmless write to measure the speed of an idle disk. */
+/* Writes the value of promise_longest_ms to disk again, unchanged, unless that write is already
+ * pending.  probation.c uses this harmless write to measure the speed of an idle disk. */
 void promise_save_again(struct node *node);
-/* Call with every finished write of the log. Ignores writes that are not this module's. */
+/* Call this for every finished log write.  Jobs that leader_promise.c did not submit are
+ * ignored. */
 void promise_saved(struct node *node, const struct log_job *job);
 
 #endif

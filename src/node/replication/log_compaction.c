@@ -28,17 +28,19 @@
 enum {
     STEP_ENTRIES = 512, /* One write of the log drops at most this many entries. */
     KEEP_PART = 4, /* Entries kept for lagging followers may fill 1/KEEP_PART of the log's space. */
-    /* While a snapshot is being sent, the entries after it are kept up to FETCH_KEEPS times the
-     * usual bytes, or up to SNAPSHOT_KEEPS times the size of the snapshot if that is more. */
+    /* While a snapshot is being sent, the log keeps the entries that follow the snapshot.  Their
+     * size is limited to FETCH_KEEPS times the bytes that the log normally keeps, or to
+     * SNAPSHOT_KEEPS times the snapshot's size, whichever is larger. */
     FETCH_KEEPS = 4,
     SNAPSHOT_KEEPS = 2,
-    /* For a reachable follower, up to this many times the usual number of entries are kept. */
+    /* If a reachable follower still needs old entries, the log keeps up to this many times as many
+     * entries as it would otherwise. */
     FOLLOWER_KEEPS = 2,
-    /* Entries are dropped only when 1/GOAL_STEP_PART of the kept number, or GOAL_STEP_MAX entries,
-     * can go at once. */
+    /* Old entries are dropped in batches.  The smallest batch is 1/GOAL_STEP_PART of the number of
+     * entries that the log keeps, or GOAL_STEP_MAX entries if that is less. */
     GOAL_STEP_PART = 10,
     GOAL_STEP_MAX = 10000,
-    /* With fewer entries in the log, their average size counts as unknown. */
+    /* The average size of an entry counts as unknown while the log has fewer entries than this. */
     ENTRIES_FOR_A_MEAN = 16,
     /* A follower counts as reachable if it has answered within this many network timeouts. */
     ALIVE_TIMEOUTS = 10,
@@ -47,8 +49,9 @@ enum {
 struct compaction {
     raft_index goal; /* The entries up to this index may be dropped. */
     raft_index base; /* The entries up to this index are already dropped, or are being dropped. */
-    /* The inputs from which `goal` was last computed: the last entry in the state's file, and the
-     * time at which the free disk space was measured. */
+    /* The inputs from which `goal` was last computed.  `checked_durable` is the index of the last
+     * entry that had been flushed to the state's file.  `checked_sample_ms` is the time at which
+     * the free disk space had been measured. */
     raft_index checked_durable;
     uint64_t checked_sample_ms;
 };
@@ -60,8 +63,9 @@ void compact_start(struct node *node, raft_index base)
     *node->compaction = (struct compaction){ .goal = base, .base = base };
 }
 
-/* Returns `goal`, the index up to which entries would be dropped, lowered so that each reachable
- * follower keeps the entries that it lacks. Ignores followers whose log ends before `floor`. */
+/* `goal` is the index up to which the log is to be compacted.  Returns `goal`, lowered if necessary
+ * so that the log keeps the entries that reachable followers still need.  Ignores followers whose
+ * log ends before `floor`. */
 static raft_index retain_for_followers(struct node *node, raft_index goal, raft_index floor)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -83,9 +87,10 @@ static uint64_t saturating_product(uint64_t value, uint64_t factor)
     return value < UINT64_MAX / factor ? value * factor : UINT64_MAX;
 }
 
-/* Returns `goal`, the index up to which entries would be dropped, lowered so that the entries after
- * a snapshot in transfer are kept. Otherwise the follower would need another snapshot as soon as
- * this one has arrived. The limit grows with the snapshot, so that a long transfer can succeed. */
+/* `goal` is the index up to which the log would be compacted.  Returns it, lowered to keep the
+ * entries after a snapshot that a follower is fetching.  Without those entries, the follower would
+ * need another snapshot as soon as this one arrived.  The entries are kept only up to a size limit,
+ * which grows with the snapshot's size so that a long transfer can succeed. */
 static raft_index retain_for_snapshots(struct node *node, raft_index goal, uint64_t keep_bytes,
                                        uint64_t entry_bytes)
 {
@@ -105,8 +110,9 @@ static void move_goal(struct node *node)
     struct compaction *c = node->compaction;
     const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable(node->sm);
-    /* Compute the goal again after each flush of the state. Also do so after each measurement of
-     * the disk, which is periodic, because followers may have caught up meanwhile. */
+    /* Recompute `goal`, the index up to which the log is compacted, only after a flush of the state
+     * or a new measurement of the disk.  The measurements are periodic, so this also notices
+     * followers that have caught up. */
     if (durable == c->checked_durable && sample->at_ms == c->checked_sample_ms)
         return;
     c->checked_durable = durable;
@@ -148,8 +154,8 @@ bool compact_through(struct node *node, raft_index last)
     return c->base >= last && !log_writer_is_dropping(node);
 }
 
-/* The Raft core is informed before the entries are dropped, so it never asks to send an entry that
- * is gone. */
+/* Drops old log entries if that is due.  It tells the Raft core before it drops them, so that the
+ * core never asks to send an entry that is gone. */
 void compact_run(struct node *node)
 {
     struct compaction *c = node->compaction;
@@ -159,8 +165,9 @@ void compact_run(struct node *node)
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
     raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
-    /* The Raft core remembers a limited number of terms, and may have given up the oldest entries
-     * by itself. Their terms are unknown, so drop all of those entries in one step. */
+    /* The Raft core remembers only a limited number of terms, so it may already have forgotten the
+     * entries up to `core_base`.  A step cannot end among those entries, because the term of its
+     * last entry must be known.  So drop all of them in one step. */
     raft_index core_base = raft_first_index(node->raft) - 1;
     if (last < core_base && core_base <= c->goal)
         last = core_base;

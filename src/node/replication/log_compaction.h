@@ -6,17 +6,17 @@
 
 #include <holdfast/raft.h>
 
-/* Call at startup, and again after a snapshot was installed. The log begins after the index
- * `base`. */
+/* Call at startup, and again after a snapshot was installed.  `base` is the index just before the
+ * log's first entry. */
 void compact_start(struct node *node, raft_index base);
-/* Drops the next batch of entries, if more are in the log than need to be kept. */
+/* Drops a batch of the oldest entries, if the log holds more entries than it needs to keep. */
 void compact_run(struct node *node);
-/* Whether a reachable follower, or a snapshot that is being sent, still needs an entry up to
- * `last`. */
+/* Returns true if any entry at or before `last` is still needed by a reachable follower, or by a
+ * snapshot transfer in progress. */
 bool compact_is_needed_by_followers(struct node *node, raft_index last);
-/* Asks to drop all entries up to `last`, even if a follower needs them. The state's file must
- * contain those entries. Call repeatedly: returns true once the log's writer thread has been given
- * all the necessary writes. */
+/* Requests that all log entries up to `last` be dropped, even if a follower needs them.  The
+ * entries must already be applied and flushed to the state's file.  Call this repeatedly until it
+ * returns true, which means that all the deletions have been passed to the log's writer thread. */
 bool compact_through(struct node *node, raft_index last);
 
 #endif

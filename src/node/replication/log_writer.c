@@ -45,7 +45,9 @@ struct log_writer {
         raft_index first, last;
         uint64_t since_ms;
     } writes[LOG_WRITES_MAX];
-    uint32_t head; /* The position of the oldest of the node->n_log_writes elements in `writes`. */
+    /* `writes` is a ring buffer with `node->n_log_writes` elements.  This is the index of the
+     * oldest. */
+    uint32_t head;
     /* Unless this is 0, the next write also deletes the entries up to this index. */
     raft_index drop_index;
     raft_term drop_term;
@@ -130,8 +132,8 @@ void log_writer_stop(struct node *node)
 
 static void attach_drop(struct log_writer *w, struct log_job *job)
 {
-    /* A job that installs a snapshot already deletes more entries than the scheduled deletion
-     * would. */
+    /* A job that installs a snapshot has `base` set, and deletes more old entries than the
+     * scheduled drop would.  So cancel the drop. */
     if (job->base != 0)
         w->drop_index = 0;
     if (w->drop_index == 0 || w->is_drop_in_flight)
@@ -153,8 +155,8 @@ void log_writer_accept(struct node *node, struct log_job *job)
                                   .since_ms = node_now(node) };
     if (job->first > 0) {
         write->last = job->first + job->n - 1;
-        /* A job that truncates the log and has no entries installs a snapshot, which replaces the
-         * whole log. */
+        /* A job with `first` set but without entries is the installation of a snapshot.  It
+         * replaces the whole log, so drop all entries from `tail`. */
         if (job->n == 0)
             tail_truncate(&w->tail, 0);
         tail_truncate(&w->tail, job->first);
@@ -187,7 +189,7 @@ const char *log_writer_saved_row(const struct log_job *job, const char *key)
 
 /* Advances node->durable, given a finished write that ended at the index `last`. A later write that
  * is still pending may replace some of those entries, and its own entries are not durable yet. So
- * node->durable stays below the first index of every pending write (known bug B16 in
+ * node->durable stays below the first index of every pending write (pitfall B16 in
  * docs/internals/TESTING.md). */
 static void note_durable(struct node *node, raft_index last)
 {
@@ -210,8 +212,8 @@ void log_writer_done(struct node *node, const struct log_job *job)
         w->written_ms = node_now(node);
         w->write_us = moving_average(w->write_us, took_us);
     }
-    /* A deletion of old entries has finished. A job that installs a snapshot also sets `base`, but
-     * differs in having `meta` rows. */
+    /* Check whether this job has deleted old entries.  A job that installs a snapshot also sets
+     * `base`, but it has `meta` rows, and a deletion has none. */
     if (job->base != 0 && job->n_meta == 0) {
         w->is_drop_in_flight = false;
         node->stats.compactions++;
@@ -268,8 +270,8 @@ void log_writer_flush(struct node *node)
 
 /* ---- reading the log */
 
-/* Wraps the caller's callback while entries are read from disk, to stop at the first entry that is
- * also in memory. */
+/* The context for reading entries from disk.  It wraps the caller's callback `fn`, so that the read
+ * stops at the first entry that is also cached in memory (`tail`). */
 struct store_reader {
     const struct tail *tail;
     raft_index next;

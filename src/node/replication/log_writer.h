@@ -20,8 +20,8 @@ enum { LOG_WRITES_MAX = 256 };
 void log_writer_start(struct node *node, const struct log_boot *log);
 void log_writer_stop(struct node *node);
 
-/* Registers a write that the Raft core has asked for, so that its entries can be read from now on.
- * Call log_writer_submit with the same job afterwards. */
+/* Registers a log write that the Raft core has requested, so that its entries can be read before
+ * they are on disk.  Call log_writer_submit with the same job afterwards. */
 void log_writer_accept(struct node *node, struct log_job *job);
 /* Passes the job to the log's writer thread. The finished job returns through node_on_storage. */
 void log_writer_submit(struct node *node, struct log_job *job);
@@ -41,13 +41,14 @@ struct pending_write {
 /* Returns the oldest of the Raft core's writes that is not durable yet, or zeros if there is
  * none. */
 struct pending_write log_writer_oldest(const struct node *node, uint64_t now_ms);
-/* Returns how long the last finished write took, including its time in the queue. If a pending
- * write is already older than that, returns its age instead. */
+/* Returns how long the last finished log write took, including its time in the queue.  If a pending
+ * write has already taken longer, returns the age of that write instead. */
 uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms);
 
 /* Schedules the deletion of the entries up to `base`. The next write of the log carries it out. */
 void log_writer_drop(struct node *node, raft_index base, raft_term base_term);
-/* Whether a deletion is scheduled, but not yet passed to the writer thread. */
+/* Returns true if log_writer_drop has scheduled a deletion that has not yet been passed to the
+ * writer thread. */
 bool log_writer_is_dropping(const struct node *node);
 /* If no other write is pending, submits a scheduled deletion of old entries as a write of its own.
  * Call at the end of a loop iteration. */
@@ -56,12 +57,12 @@ void log_writer_flush(struct node *node);
 /* Calls `fn` with each record from the index `first` on, until `fn` returns false or the log ends.
  * A corrupt record ends the process. */
 void log_writer_read(struct node *node, raft_index first, log_read_fn *fn, void *arg);
-/* Whether a loop over the log should stop at `index`, and continue in the next iteration. That is
- * so if the entry is not in memory, and this iteration has already waited too long for the log's
- * disk. */
+/* Returns true if a caller that is reading log entries should stop at `index`, and resume in the
+ * next iteration of the event loop.  That is the case if the entry is not in memory, and the
+ * current iteration has already waited too long for the disk. */
 bool log_writer_should_yield(const struct node *node, raft_index index);
-/* Returns the first index that is kept in memory. An earlier record is read from disk, and its
- * bytes are valid only during the callback of log_writer_read. */
+/* Returns the index of the first log entry that is kept in memory.  Earlier entries are read from
+ * disk, and their bytes are valid only during the callback of log_writer_read. */
 raft_index log_writer_memory_first(const struct node *node);
 /* Returns the total size of the entries after `index`, counting only those that are in memory. */
 uint64_t log_writer_bytes_behind(const struct node *node, raft_index index);

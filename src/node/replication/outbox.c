@@ -25,8 +25,8 @@ enum {
     HELD_MAX = 1024,
     /* The size limit of one append frame. A larger entry gets a frame of its own. */
     FRAME_BYTES_MAX = 1024 * 1024,
-    /* While the leader searches for the point where a follower's log matches its own (probing), it
-     * adds no further frame to an append of this size. */
+    /* The size at which an append ends early if the follower is being probed, which means that the
+     * leader is still searching for the point where their logs match. */
     PROBE_BYTES = 64 * 1024,
 };
 
@@ -52,9 +52,10 @@ static bool is_reply(enum raft_msg_type type)
 
 struct append {
     struct node *node;
-    /* The frame that is being filled. Its msg.append.n counts the records so far. */
+    /* The frame that is being filled.  frame.raft.msg.append.n counts the records added so far. */
     struct frame frame;
-    /* The number of entries that the Raft core has asked for, and that are not in a frame yet. */
+    /* How many of the entries that the Raft core wants to send have not been added to a frame
+     * yet. */
     uint32_t left;
     size_t frame_bytes;
     size_t bytes;
@@ -70,9 +71,10 @@ static void append_flush(struct append *append)
     append->frame_bytes = 0;
 }
 
-/* Whether to end this append early because the follower is being probed, which means that the
- * leader does not know where their logs match. When the first frame is acknowledged, the Raft core
- * sends everything after that frame again. On a slow link, sending more would waste much time. */
+/* Returns true if the append has reached PROBE_BYTES and the follower is being probed, which means
+ * that the leader does not know where their logs match.  The append should then end early.  Once
+ * the first frame is acknowledged, the Raft core resends all later entries anyway, so sending them
+ * now would waste time on a slow link. */
 static bool is_large_probe(const struct append *append)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -85,9 +87,12 @@ static bool is_large_probe(const struct append *append)
     return false;
 }
 
-/* Adds one record to the frame, and sends the frame when it is full. A record that was read from
- * disk is valid only while that read lasts. So the frame is also sent after the last record from
- * disk, before the records in memory follow. Returns false to stop reading. */
+/* Adds one record to the outgoing frame, and sends the frame when it is full.  Returns false to
+ * stop reading records.
+ *
+ * The frame points to its records, and a record from disk is valid only until the disk read ends.
+ * So the frame is also sent after the last record from disk, before any in-memory records are
+ * added. */
 static bool append_add(void *arg, raft_index index, struct slice record)
 {
     struct append *append = arg;
@@ -112,10 +117,13 @@ static bool append_add(void *arg, raft_index index, struct slice record)
     return append->left > 0;
 }
 
-/* Whether so much is queued for the follower that further entries should stay in the log for now.
- * The Raft core limits the number of messages in flight, but not their size. On a slow link the
- * queue would overflow, and everything after a dropped frame would be sent in vain. An append that
- * starts at index 1 is never held back, because peer->truncated_at cannot express the index 0. */
+/* Returns true if the send queue to the follower is so long that further entries should stay in the
+ * log for now.  The Raft core limits the number of messages in flight, but not their size.  On a
+ * slow link the queue would overflow and drop an append, which would make all later appends
+ * useless.
+ *
+ * An append with `prev` 0 is never held back, because `peer->truncated_at` cannot represent the
+ * index 0. */
 static bool is_congested(const struct node *node, const struct raft_msg *msg)
 {
     return msg->append.prev > 0 &&
@@ -132,9 +140,9 @@ static void send_append(struct node *node, const struct raft_msg *msg)
     append.frame.raft.msg.append.n = 0;
     struct peer *peer = peers_find(node, msg->to);
     if (peer == NULL)
-        return; /* The peer was removed while this message was held. */
+        return; /* The peer was removed while this message was waiting to be sent. */
     if (peer->truncated_at != 0 && msg->append.prev >= peer->truncated_at)
-        return; /* The previous append was cut short, so this one would leave a gap. */
+        return; /* The previous append was only partly sent, so this one would leave a gap. */
     if (msg->append.n == 0) {
         append_flush(&append);
         return;
@@ -155,8 +163,9 @@ static void send_append(struct node *node, const struct raft_msg *msg)
 
 /* ---- sending and holding messages of any type */
 
-/* A heartbeat reply promises the leader not to vote for another node for some time. Limits that
- * time to the duration that is stored on disk, because a restarted node would honor only that. */
+/* In a heartbeat reply, a follower promises not to vote for another node for `promise_ms`.  This
+ * function caps `promise_ms` at the duration that is stored on disk, because after a restart the
+ * node would keep its promise only for that long. */
 static void cap_promise(struct node *node, struct raft_msg *msg)
 {
     if (msg->type == RAFT_HEARTBEAT_REPLY &&
@@ -180,8 +189,9 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
-    /* Appends and their replies use the bulk connection, and a witness's RAFT_MARK takes the place
-     * of an append. Replies are sent as urgent, so they are never delayed for batching. */
+    /* Appends and their replies use the bulk connection.  So does RAFT_MARK, which a witness
+     * receives instead of an append.  All replies are sent as urgent, so they are never delayed for
+     * batching. */
     enum lane lane =
         msg->type == RAFT_APPEND_REPLY || msg->type == RAFT_MARK ? LANE_BULK : LANE_CONTROL;
     peers_send(node, msg->to, lane, is_reply(msg->type), &frame);
@@ -189,9 +199,10 @@ static void send_now(struct node *node, const struct raft_msg *msg)
         receipt_send(node, msg);
 }
 
-/* Whether the term has changed while the message was held. Any such message may be dropped, and an
- * append must be, because its entries may have been replaced. Pre-vote messages are exempt, because
- * they do not carry the sender's own term. */
+/* Returns true if the term has changed while `msg` was waiting to be sent.  It is safe to drop a
+ * message of an old term.  For an append it is necessary, because the entries may have been
+ * replaced.  Pre-vote messages never count as outdated, because they do not carry the sender's own
+ * term. */
 static bool outdated(const struct node *node, const struct raft_msg *msg)
 {
     bool pre = (msg->type == RAFT_VOTE && msg->vote.pre) ||
@@ -199,17 +210,17 @@ static bool outdated(const struct node *node, const struct raft_msg *msg)
     return !pre && msg->term != node->term;
 }
 
-/* Makes room by dropping the oldest message to another node. Raft repeats messages that are lost
- * between nodes. But it does not repeat this node's messages to itself, such as a candidate's own
- * vote. */
+/* Makes room in the outbox by dropping the oldest held message that is addressed to another node.
+ * Raft resends such messages if they are lost.  It does not resend this node's messages to itself,
+ * such as a candidate's own vote, so those are kept. */
 static void drop_one_held(struct node *node)
 {
     struct outbox *box = node->outbox;
     uint32_t i = 0;
     while (i < box->n_held && box->held[i].to == node->config.identity.id)
         i++;
-    /* There is at most one message to this node itself for each pending log write, and HELD_MAX is
-     * larger than LOG_WRITES_MAX. */
+    /* The full `held` array always has a message for another node.  Each pending log write holds at
+     * most one message to this node itself, and HELD_MAX is larger than LOG_WRITES_MAX. */
     ASSERT(i < box->n_held);
     box->n_held--;
     memmove(box->held + i, box->held + i + 1, (box->n_held - i) * sizeof *box->held);
@@ -232,9 +243,9 @@ static bool is_grant(const struct raft_msg *msg, bool pre)
     return msg->type == RAFT_VOTE_REPLY && msg->vote_reply.granted && msg->vote_reply.pre == pre;
 }
 
-/* A granted pre-vote is dropped if it has waited behind this node's real vote. Its sender asked for
- * it only because the real vote was slow to reach the disk. Granting it now would help to depose
- * the leader that the real vote is about to elect. */
+/* A granted pre-vote that was held behind this node's real vote is dropped here.  The candidate
+ * asked for the pre-vote only because the real vote was slow to reach the disk.  Sending the
+ * pre-vote now would help to depose the leader that the real vote is about to elect. */
 void outbox_release(struct node *node)
 {
     struct outbox *box = node->outbox;

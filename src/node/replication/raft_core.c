@@ -68,8 +68,8 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
 
 enum { SLEW_DIVISOR = 10, ADJUST_MS = 1000 };
 
-/* Returns what to add to the monotonic time `now_ms` to get an entry's time stamp. The subtraction
- * may wrap around, which the later addition undoes. */
+/* Returns the offset that converts the monotonic time `now_ms` into the time stamp for a log entry.
+ * The unsigned offset may wrap around, but adding it to `now_ms` still gives the right time. */
 static uint64_t offset_at(const struct node *node, uint64_t now_ms)
 {
     const struct stamp *stamp = &node->core->stamp;
@@ -183,8 +183,8 @@ static void add_entries(struct node *node, struct log_job *job, const struct sou
     }
 }
 
-/* Makes `job` replace the log up to the snapshot's index. The job also writes the `meta` row
- * "install", so that after a crash the next start finishes the installation. */
+/* Makes `job` erase the log entries that a snapshot covers.  The job also writes the `meta` row
+ * "install", so that the node finishes installing the snapshot if it restarts after a crash. */
 static void add_base(struct node *node, struct log_job *job, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
@@ -200,7 +200,8 @@ static void add_base(struct node *node, struct log_job *job, const struct source
         configs_install(node, u->save.base, source->configuration, u->save.keep);
 }
 
-/* Builds the log write that the last step has asked for. Returns NULL if it has asked for none. */
+/* Builds the log write that the last step of the Raft core has asked for.  Returns NULL if no write
+ * is needed. */
 static struct log_job *prepare_write(struct node *node, const struct source *source)
 {
     const struct raft_update *u = &node->core->update;
@@ -231,9 +232,9 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
 
 /* ---- passing one event to the Raft core */
 
-/* Sends one of two groups of the last step's messages. The `urgent` ones are the new entries for
- * the followers that a commit needs, and leave at once. All others leave at the end of the
- * iteration. */
+/* Sends either the urgent or the other messages of the last Raft step.  A message is urgent if it
+ * carries new entries to a follower that is needed for a commit.  Urgent messages leave at once,
+ * and the others at the end of the event loop iteration. */
 static void send_messages(struct node *node, bool urgent)
 {
     const struct raft_update *u = &node->core->update;
@@ -287,9 +288,10 @@ static void note_copies(struct node *node, const struct raft_update *u)
         log_info("writes have all their copies again", "");
 }
 
-/* Marks the former leader as unreachable if it has stopped sending heartbeats. A leader that hangs
- * or has lost power closes no connection. So only its silence shows that the election and the next
- * commits must not wait for it. */
+/* Called when this node has lost its leader.  If the leader has stopped sending heartbeats, marks
+ * it as presumed down (`silent`), so that the election and the next commits do not wait for it.
+ * Missing heartbeats are the only sign of a leader that hangs or has lost power, because its
+ * connections stay open. */
 static void note_lost_leader(struct node *node, uint64_t now_ms)
 {
     struct peer *leader = peers_find(node, node->leader);
@@ -298,8 +300,9 @@ static void note_lost_leader(struct node *node, uint64_t now_ms)
         leader->silent = true;
 }
 
-/* Whether the event is a message that elections depend on. A node that ignores these messages
- * neither votes nor wins, because even its own vote reaches it as a message. */
+/* Returns true if the event is a message that elections depend on.  A node that ignores these
+ * messages cannot vote.  It cannot win an election either, because even its vote for itself arrives
+ * as a message. */
 static bool is_part_of_election(const struct raft_event *event)
 {
     return event->type == RAFT_RECV &&
@@ -336,8 +339,9 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
 
     struct log_job *job = prepare_write(node, source != NULL ? source : &nothing);
     /* "The leader can write to its disk in parallel with replicating to the followers" (Raft
-     * thesis, 10.2.1). The followers that the commit needs come first, because they need both a
-     * network trip and a disk write. */
+     * thesis, 10.2.1).  First send the new entries to the followers whose acknowledgements are
+     * needed for the commit.  They take longest, because they need both a network trip and a disk
+     * write. */
     send_messages(node, true);
     if (job != NULL)
         log_writer_submit(node, job);
@@ -388,8 +392,9 @@ static void step(struct node *node, struct raft_event event)
     ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
 }
 
-/* Tells the Raft core of a new leader which peers are already known to be unreachable. Otherwise
- * the leader would wait for them for a commit timeout, before it lets the witness stand in. */
+/* When this node has become leader, tells the Raft core which peers are already known to be
+ * unreachable.  Otherwise the core would wait a whole commit timeout for those peers before it lets
+ * the witness acknowledge entries in their place. */
 static void report_silent_peers(struct node *node)
 {
     node->core->led_term = node->term;

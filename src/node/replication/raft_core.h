@@ -15,8 +15,9 @@
 #include <holdfast/set_aside.h>
 #include <holdfast/slice.h>
 
-/* The data that belongs to an event. The Raft core sees only indexes and terms, so the bytes that
- * it asks to store come from here. Only the fields for the type of the event are set. */
+/* The payload that accompanies an event for the Raft core.  The core sees only indexes and terms,
+ * so when it asks to store entries, their bytes come from this struct.  Only the fields that apply
+ * to the event's type are set. */
 struct source {
     const struct record *records; /* The decoded entries of a received append. */
     const struct slice *bytes;    /* The same entries in their encoded form, as they are stored. */
@@ -24,16 +25,16 @@ struct source {
     const struct op_list *ops;    /* The client writes that the leader proposes. */
     /* The proposed configuration of a membership change, or the configuration of a snapshot. */
     const struct configuration *configuration;
-    /* The local data to save in a separate folder before a snapshot overwrites it. */
+    /* Says which of this node's data to save in a separate folder before a snapshot replaces it. */
     struct set_aside set_aside;
     const char *terms; /* The term history of a snapshot's sender, as text (term_history.h). */
 };
 
 void core_start(struct node *node, const struct raft_config *config, struct raft_boot *boot);
 
-/* Passes one event to the Raft core, and starts the resulting log write and messages. Sets
- * event->now itself, because node->now_ms may be old in a slow iteration. `source` may be NULL.
- * Must not be called during another step; core_is_stepping tells whether one is running. */
+/* Passes one event to the Raft core, and starts the resulting log write and messages.  Sets
+ * event->now from the clock, because node->now_ms may be stale if the event loop is slow.  `source`
+ * may be NULL.  Calls must not nest; core_is_stepping tells whether one is in progress. */
 enum raft_status core_step(struct node *node, struct raft_event *event,
                            const struct source *source);
 bool core_is_stepping(const struct node *node);
@@ -43,8 +44,8 @@ void core_run(struct node *node);
 uint64_t core_deadline(const struct node *node);
 /* Returns the time stamp that a new entry would get now, in milliseconds since the epoch. */
 uint64_t core_timestamp(const struct node *node);
-/* Returns the sequence number of the log write that the last step has started, or 0 if it started
- * none. That write is durable once node->durable_ticket has reached the number. */
+/* Returns the sequence number of the log write that the Raft core's last step started, or 0 if that
+ * step started none.  The write is durable once node->durable_ticket has reached this number. */
 raft_ticket core_last_ticket(const struct node *node);
 /* Copies the Raft core's replication state for the member `id` to `out`. Returns false if there is
  * no such member. */

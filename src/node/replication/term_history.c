@@ -1,10 +1,11 @@
-/* term_history.c - stores where each term begins, and compares two such histories. The history is
- * text in the rows `terms`, `terms.1` and so on of the log's `meta` table.
+/* term_history.c - records the log index at which each term begins, and compares this history with
+ * that of a snapshot's sender.  The history is stored as text in the rows `terms`, `terms.1` and so
+ * on of the log's `meta` table.
  *
- * In Raft a leader has all committed entries, so a snapshot never lacks any. But a member that was
- * started from an old copy of its data directory can help to elect a leader that does lack some.
- * Such a member can even vote twice in one term. So the history has a checksum of each term's first
- * entry, which tells two leaders of the same term apart. */
+ * In Raft a leader has all committed entries, so its snapshot never lacks any.  But a member that
+ * was started from an old copy of its data directory can help to elect a leader that does lack
+ * some.  That member can even vote twice in one term, so that the term has two leaders.  To tell
+ * them apart, the history includes a checksum of each term's first entry. */
 #include "term_history.h"
 
 #include "log_writer.h"
@@ -20,7 +21,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The most terms that are remembered. Fewer are stored if their text exceeds TERM_TEXT_MAX. */
+/* The maximum number of terms kept in memory.  Fewer are saved if the list, written as text, would
+ * exceed TERM_TEXT_MAX bytes. */
 enum { TERMS_MAX = 1024 };
 
 struct term_start {
@@ -53,8 +55,9 @@ static raft_term last_term(const struct term_history *h)
     return h->n > 0 ? h->at[h->n - 1].term : 0;
 }
 
-/* Makes `end` the last entry that the history describes. If the history's last term is not the term
- * of `end`, some terms are missing. The history then starts afresh at `end`. */
+/* Makes `end` the last log entry that the term history covers.  If `end` has a different term than
+ * the history's last term, the terms in between are unknown.  The history is then discarded, and
+ * restarts at `end`. */
 static void end_at(struct term_history *h, struct raft_position end)
 {
     h->last = end.index;
@@ -165,8 +168,8 @@ static bool take_checksum(void *arg, raft_index index, struct slice record)
 /* Adds the terms of the log's entries up to the index `last` to the history `h`. */
 static void extend(struct node *node, struct term_history *h, raft_index last)
 {
-    /* The Raft core remembers a limited number of terms, so it may no longer know the terms of the
-     * entries that follow the history. */
+    /* The Raft core remembers a limited number of terms, and knows none before log_base.  If the
+     * history ends before log_base, skip the entries in between. */
     if (h->last < log_base(node))
         end_at(h, position_at(node, log_base(node)));
     while (h->last < last) {
@@ -233,10 +236,12 @@ static struct raft_position last_shared(const struct term_history *a, const stru
     return (struct raft_position){ 0 };
 }
 
-/* Nothing needs saving if the two histories agree up to the end of this log or of the snapshot. If
- * they part after this node's commit index, the state is contained in the snapshot, but the later
- * entries are saved. Those may have been committed too, because a crash loses the commit index. If
- * the histories part earlier, the state is saved as well. */
+/* Decides what this node must save before it installs `snapshot`.  The answer depends on where this
+ * node's log diverges from the log of the snapshot's sender, which `text` describes:
+ *   - Not before the end of this log or of the snapshot: nothing is saved.
+ *   - After this node's commit index: the snapshot contains the state, so only the diverging
+ *     entries are saved.  They may have been committed, because a crash loses the commit index.
+ *   - Earlier: the state is saved as well as the entries. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot)
 {

@@ -1,14 +1,14 @@
 /* term_history.h - remembers at which index each recent term began, even after log compaction.
  *
- * Before a node installs a snapshot, it compares its history with that of the sender. This shows
- * whether the snapshot lacks entries that the node has, which the node then saves. For example:
+ * Before a node installs a snapshot, it compares its term history with the sender's.  If the
+ * snapshot turns out to lack entries that the node has, the node saves those entries.  For example:
  *
- *                  terms of the entries   history (term, first index, checksum of that entry)
- *    this node     1 1 3 3 3              "1 1 a0f3, 3 3 77c1"
- *    snapshot      1 1 3 4 4 4 4 5        "1 1 a0f3, 3 3 77c1, 4 4 09be, 5 8 e412"
+ *                    terms of the entries   history (term, first index, checksum of that entry)
+ *      this node     1 1 3 3 3              "1 1 a0f3, 3 3 77c1"
+ *      snapshot      1 1 3 4 4 4 4 5        "1 1 a0f3, 3 3 77c1, 4 4 09be, 5 8 e412"
  *
- * Both have term 3, so they agree up to entry 3 (Log Matching, §5.3 of the Raft paper). The
- * snapshot lacks this node's entries 4 and 5. */
+ * In both histories, entry 3 is the last one that has the same term, so the logs agree up to there
+ * (Log Matching, §5.3 of the Raft paper).  The snapshot lacks this node's entries 4 and 5. */
 #ifndef NODE_REPLICATION_TERM_HISTORY_H
 #define NODE_REPLICATION_TERM_HISTORY_H
 
@@ -28,17 +28,21 @@ enum {
 
 void term_history_start(struct node *node);
 
-/* Stores the history up to the index `last` with the log. Call before those entries are dropped. */
+/* Stores the term history up to the index `last` in the log's metadata.  Call before the entries up
+ * to `last` are compacted. */
 void term_history_save(struct node *node, raft_index last);
-/* Writes the history up to the index `last` to `out`, to be sent with a snapshot at that index. */
+/* Writes to `out` the history of terms up to the index `last`, which says at which index each
+ * recent term began.  The text is sent with a snapshot at that index. */
 void term_history_text(struct node *node, raft_index last, char out[TERM_TEXT_MAX]);
 
-/* Returns which of its data this node must save in a separate folder before it installs `snapshot`,
- * because the snapshot may lack that data. `text` is the history of the snapshot's sender. */
+/* Installing `snapshot` would destroy any data that this node has and the snapshot lacks.  Returns
+ * which data the node must therefore save in a separate folder first.  `text` is the term history
+ * of the snapshot's sender. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot);
-/* Replaces this node's history by `text`, the history of a snapshot's sender. Fills `rows` with the
- * `meta` rows that the job `install` must write for that, and returns their number. */
+/* Replaces this node's term history by `text`, the term history of the node that sent a snapshot.
+ * Fills `rows` with the `meta` rows that store the new history, and returns their number.  The job
+ * `install` must write those rows. */
 uint32_t term_history_adopt(struct node *node, const char *text, const struct log_job *install,
                             struct meta_put rows[TERM_ROWS_MAX]);
 

@@ -98,8 +98,8 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
     return OK;
 }
 
-/* Checks that the client may read every key in the page that an OP_LEASE_GET has collected. Before
- * the read, that page is empty and the check passes. */
+/* Checks that the client may read every key in the page that an OP_LEASE_GET has collected.  This
+ * also runs before the keys have been read.  The page is still empty then, so the check passes. */
 static enum err authorize_lease(const struct auth_rights *rights, const struct op *op, char *why)
 {
     struct kv_item item;
@@ -255,9 +255,10 @@ static enum access refuse(struct op *op, enum err err)
     return ACCESS_REFUSED;
 }
 
-/* Whether a denial by this node's state can be reported at once, without first catching up with the
- * leader. That is so if newer log entries cannot change the answer, as for a wrong root token. It
- * is also so for requests that never wait for the log, such as stale reads and backups. */
+/* Returns true if a request that this node's state has denied can fail at once, without this node
+ * first catching up with the leader.  That is so if newer log entries cannot change the answer, as
+ * for a wrong root token.  It is also so for requests that never wait for the log, such as stale
+ * reads and backups. */
 static bool is_denial_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);
@@ -280,9 +281,10 @@ enum access access_submit(struct node *node, struct op *op)
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     enum err err = authorize(node, op);
-    /* A membership change bypasses the state machine's permission check. So if a recent entry could
-     * have revoked the client's permission, the change waits until this node has caught up. That
-     * includes a request without credentials once users exist, because auth may just have been
+    /* The state machine does not check the permission for a membership change, so this check is the
+     * only one.  An entry that this node has not applied yet may have revoked the permission.  If
+     * that is possible, the change waits until this node has caught up.  It is possible even for a
+     * request with unchecked credentials if users exist, because auth may just have been
      * enabled. */
     bool may_change =
         kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);

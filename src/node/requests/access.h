@@ -14,8 +14,8 @@
 enum access {
     ACCESS_GRANTED,
     ACCESS_REFUSED, /* The request must fail with the error in op->err. */
-    /* The decision needs the latest state. Call access_admit once this node has applied everything
-     * that is committed now. */
+    /* The permissions must be checked against the latest state.  Call access_admit once this node
+     * has applied all entries that are committed now. */
     ACCESS_LATER,
     /* This node's state denies the request, but may be out of date. Call access_admit once this
      * node has caught up, and wait only briefly for that. */
@@ -26,8 +26,8 @@ enum access {
  * the length of the wait would reveal a key's activity to an unauthorized client. If the request is
  * a permitted write, also adds the client's identity to its command. */
 enum access access_submit(struct node *node, struct op *op);
-/* Makes the final decision after ACCESS_LATER or ACCESS_RECHECK. If the request is refused, returns
- * false and sets op->err. */
+/* Makes the final access decision for a request for which access_submit returned ACCESS_LATER or
+ * ACCESS_RECHECK.  If the request is refused, returns false and sets `op->err`. */
 bool access_admit(struct node *node, struct op *op);
 /* Checks the request against this node's current state. Returns OK, ERR_UNAUTHENTICATED,
  * ERR_FORBIDDEN, or ERR_IMPORTING while an import hides the keys. */

@@ -1,22 +1,26 @@
 /* batching.c - decides whether the leader delays a group commit to collect more writes.
  *
- * The number of writes to expect is the number of clients that were recently waiting for an answer.
- * The leader waits for that many only while waiting has saved more time than it has wasted.
- * batching.h has an example. */
+ * The leader expects one write from each client that was recently waiting for an answer.  It waits
+ * for those writes only as long as such waiting has, on balance, saved more time than it has
+ * wasted.  batching.h has an example. */
 #include "batching.h"
 
 #include <holdfast/arithmetic.h>
 
 enum {
     WAIT_US_MAX = 10 * 1000,
-    /* If the last batch is older than this many commit times, it does not predict the next batch,
-     * and the leader does not wait. */
+    /* The leader predicts the size of the next batch from the last batch.  If the last batch is
+     * older than this many times the duration of a commit, the leader does not wait for more
+     * writes. */
     RECENT_COMMITS = 4,
-    /* The balance of saved and wasted time stays within this many commit times of zero. So old
+    /* `balance_us` is the time that waiting for more writes has saved, minus the time that it has
+     * wasted.  It is limited to plus or minus the duration of this many commits, so that old
      * results cannot outweigh a change in the load. */
     BALANCE_COMMITS = 8,
-    /* Each batch adds a small credit to the balance, so that the leader eventually tries waiting
-     * again. This many batches make up for one wasted wait. */
+    /* The leader waits for more writes only while `balance_us` (time saved minus time wasted by
+     * waiting) is not negative.  Each batch adds a small credit to it, so that the leader
+     * eventually tries waiting again.  The credits of this many batches make up for one wasted
+     * wait. */
     RETRY_BATCHES = 128,
 };
 
@@ -38,9 +42,10 @@ bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_u
     return now_us < batching->until_us;
 }
 
-/* Returns the time that the current wait for more writes has saved, or a negative number for wasted
- * time. If the expected writes arrived in time, about half of the batch was spared the rest of a
- * commit. If they did not, the whole wait was wasted. */
+/* Returns the time that the current wait for more writes has saved, or a negative number if the
+ * wait has wasted time.  Without the wait, about half of the batch would have queued for the rest
+ * of a commit.  So if the expected writes arrived in time, the gain is half of the time left until
+ * `until_us`.  Otherwise the whole wait was wasted. */
 static int64_t gain_us(const struct batching *batching, uint64_t now_us)
 {
     if (batching->until_us == 0)

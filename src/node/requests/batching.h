@@ -1,28 +1,30 @@
-/* batching.h - decides whether the leader waits for more writes before it starts a commit of its
+/* batching.h - decides whether the leader waits for more writes before it commits a batch to its
  * log.
  *
- * Many clients send their next write as soon as the last one is answered. If a commit starts
+ * Many clients send their next write as soon as the last one is answered.  If a commit starts
  * whenever the log is idle, those clients settle into two groups that take turns, and every write
- * waits for two commits. A short wait for the clients that were just answered merges the groups.
+ * waits for two commits.  A short wait for the clients that were just answered merges the groups.
  *
- * With clients that pause between writes, such a wait is wasted. So the leader keeps a balance of
- * the time that waiting has saved or wasted, and does not wait while the balance is negative. A
- * wrong guess affects only latency.
+ * If clients pause between writes, the wait is wasted.  So the leader keeps a balance of the time
+ * that waiting has saved or wasted, and does not wait while the balance is negative.  A wrong guess
+ * affects only latency.
  *
- * Example: a commit takes 4 ms, and two clients were just answered. The first client's next write
- * starts a wait of up to 4 ms. If the second client's write arrives after 1 ms, both writes share a
- * commit, and the balance gains 1.5 ms. If it does not arrive, the balance loses 4 ms. */
+ * Example: a commit takes 4 ms, and two clients were just answered.  The first client's next write
+ * starts a wait of up to 4 ms.  If the second client's write arrives after 1 ms, both writes share
+ * a commit.  Half of the batch has saved 3 ms, so the balance gains 1.5 ms.  If the second write
+ * does not arrive, the balance loses 4 ms. */
 #ifndef NODE_REQUESTS_BATCHING_H
 #define NODE_REQUESTS_BATCHING_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Initialise this struct with zeros. */
+/* The leader's state for deciding whether to wait for more writes before it proposes a batch.
+ * Initialise it with zeros. */
 struct batching {
     uint64_t arrived; /* How many writes have arrived since the last batch was proposed. */
-    /* How many writes the next batch should get. This is the highest number of unanswered writes
-     * since the last batch was proposed. */
+    /* How many writes the leader expects for the next batch.  This is the highest number of writes
+     * that were unanswered at the same time since the last batch was proposed. */
     uint64_t expected;
     uint64_t batch_us; /* When the last batch was proposed. */
     /* The start and the end of the current wait for more writes. `until_us` is 0 if no wait has
@@ -34,12 +36,13 @@ struct batching {
 /* Counts a write that has joined the next batch. `in_flight` is the number of entries that are
  * proposed but not applied yet. */
 void batching_arrived(struct batching *batching, uint64_t in_flight);
-/* Returns true if the leader should wait for more writes. Call this when the log is idle and writes
- * are ready. After a true result, call it again when a write arrives, or at `until_us`. `commit_us`
- * is the usual duration of a commit of the log. */
+/* Returns true if the leader should wait for more writes before it proposes the batch.  Call this
+ * when writes are ready and the log is idle.  If it returns true, call it again when another write
+ * arrives, or at batching->until_us.  `commit_us` is how long a log commit usually takes. */
 bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_us);
-/* Records that a batch was proposed, and adds the result of any wait to the balance. If the timer
- * for `until_us` has fired late, the extra delay counts as wasted too. */
+/* Records that a batch was proposed.  If the leader had waited for more writes, adds the time that
+ * the wait saved or wasted to batching->balance_us.  If the timer for `until_us` fired late, the
+ * extra delay counts as wasted too. */
 void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
                        uint64_t now_us);
 

@@ -1,11 +1,11 @@
-/* forwarded_requests.c - the leader's side of forwarding. Each request from a follower becomes a
- * local request, whose result is sent back to the follower.
+/* forwarded_requests.c - handles, on the leader, the requests that followers forward.  Each one
+ * becomes a local request, whose result is sent back to the follower.
  *
- * The network may delay or repeat a message, and a write must never be applied twice. So a
- * forwarded request has a unique id, and names the term of the leader that it is meant for. The
- * leader remembers the ids, but only in memory. If the named term began before this process
- * started, an earlier process may have applied the request. Such a request gets no answer at all,
- * because its outcome is unknown. */
+ * The network may delay or repeat a message, and a write must never be applied twice.  So a
+ * forwarded request has a unique id, and names the term of the leader that it is meant for.  The
+ * leader remembers the ids, but only in memory.  If the named term began before this node last
+ * restarted, the node may have applied the request before the restart.  Such a request gets no
+ * answer at all, because its outcome is unknown. */
 #include "forwarded_requests.h"
 
 #include "../membership/change_requests.h"
@@ -35,7 +35,8 @@ struct remote {
     uint64_t request;
     struct member_change change;
     unsigned char trace[FORWARD_TRACE_SIZE];
-    uint64_t arrived_us; /* Set only for writes that carry a tracing context. */
+    /* When the request arrived.  Set only for writes that carry a tracing context. */
+    uint64_t arrived_us;
 };
 
 static struct remote *remote_new(struct node *node, raft_id from, uint64_t request,
@@ -44,8 +45,8 @@ static struct remote *remote_new(struct node *node, raft_id from, uint64_t reque
     struct remote *remote = memory_new(sizeof *remote);
     *remote = (struct remote){ .node = node, .from = from, .request = request };
     remote->op.type = type;
-    /* All requests from one follower count as one client. Inverting the follower's id keeps the
-     * number apart from token ids, which also identify clients. */
+    /* All requests from one follower count as one client.  Other clients are identified by their
+     * token's id, so invert the bits of the follower's id to avoid a collision. */
     remote->op.client = ~(uint64_t)from;
     remote->op.done = done;
     remote->op.user = remote;
@@ -84,8 +85,9 @@ static void on_write_done(struct op *op)
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
-    /* The result omits the values of some reads, which the follower must read from its own state.
-     * It can do so only after applying this write, so send it any delayed entries now. */
+    /* If the write also reads keys, the result may omit their values.  The follower then reads them
+     * from its own state, after it has applied the write.  So send the follower any log entries
+     * that are being held back for it. */
     if (has_deferred_reads(op->write.result))
         pacing_flush(remote->node, remote->from);
     const struct node_host *host = &remote->node->host;
@@ -124,8 +126,8 @@ static void on_change_done(struct op *op)
     frame.change_reply.outcome = op->outcome;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
-    /* The configuration of a cluster that is still bootstrapping cannot be encoded, so it is left
-     * out. A leader can be in that state only because of a faulty peer. */
+    /* Leave the configuration out if the cluster is still bootstrapping, because such a
+     * configuration cannot be encoded.  Only a faulty peer can cause a leader to have one. */
     if (op->change.configuration != NULL && !op->change.configuration->members.bootstrapping) {
         configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);
@@ -167,8 +169,8 @@ void forwarded_on_read_index(struct node *node, raft_id from, const struct frame
         refuse(node, &remote->op);
         return;
     }
-    /* The follower's read will wait until the follower has applied the committed entries. So send
-     * any entries that are being delayed for batching now. */
+    /* The follower can serve its read only after it has applied the committed entries.  So if any
+     * entries for that follower are being held back for batching, send them now. */
     pacing_flush(node, from);
     reads_submit_index_only(node, &remote->op);
 }

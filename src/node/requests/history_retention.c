@@ -33,34 +33,37 @@
 #include <inttypes.h>
 
 enum {
-    /* Old versions are removed in portions. A compaction waits until it can drop about 1/STEPS of
-     * the history. Deleting the compacted versions is worthwhile once they make up 1/STEPS of the
-     * state. */
+    /* Old versions are removed in batches.  The leader proposes a compaction only when it would
+     * drop about 1/STEPS of the history.  A node considers it worthwhile to delete the compacted
+     * versions once they make up 1/STEPS of its state. */
     STEPS = 8,
     CHECK_MS = 20,
-    /* While disk space stays short, the leader drops CUT_GROWTH times as much history after each
-     * CUT_INTERVAL_MS. */
+    /* While disk space stays short, the amount of history that the leader drops is multiplied by
+     * CUT_GROWTH every CUT_INTERVAL_MS. */
     CUT_GROWTH = 4,
     CUT_INTERVAL_MS = 8 * CHECK_MS,
-    /* When disk space is short, the first compaction keeps the revisions of this last period. */
+    /* When disk space runs short, the first compaction keeps all revisions that are younger than
+     * this. */
     SPARED_MS = 5000,
-    /* The nodes get this long to free space after that compaction, before newer revisions are
-     * dropped too. */
+    /* After a compaction that has spared the revisions of the last SPARED_MS, the nodes get this
+     * long to free disk space.  If space is still short then, the spared revisions may be compacted
+     * too. */
     SPARED_WAIT_MS = SPARED_MS / 16,
-    /* Unless it is urgent, deleting old versions uses one part in this many of its processor
-     * time. */
+    /* When deleting old versions is not urgent, it uses only 1/RELAXED_SWEEP_PART of the processor
+     * time that it is allowed. */
     RELAXED_SWEEP_PART = 8,
     WARN_MS = 60 * 1000,
-    /* For this long after a lack of disk space has forced a compaction, the node's status reports
-     * it. */
+    /* After a lack of disk space has forced a compaction, the node's status mentions that
+     * compaction for this long. */
     RECENT_MS = 10 * 60 * 1000,
-    /* A node waits at least this long before it deletes compacted versions. So reads that have just
-     * begun have time to call retention_hold. */
+    /* After a compaction, a node waits at least this long before it deletes the compacted versions.
+     * This gives a read that has just begun time to protect its revision with retention_hold. */
     SWEEP_DELAY_MIN_MS = 1000,
-    /* If there is little to delete, the node waits this long for each GiB of its state, rounded up,
-     * so that more can accumulate. */
+    /* If there are few compacted versions to delete, the node waits for more to accumulate.  It
+     * waits this long for each GiB of its state, with the size rounded up. */
     SWEEP_DELAY_MS = 5000,
-    /* A call of retention_hold protects a revision for one to two periods of this length. */
+    /* retention_hold postpones the deletion of a compacted revision by between HOLD_MS and twice
+     * HOLD_MS. */
     HOLD_MS = 30 * 1000,
     /* Reads cannot postpone the deletion of compacted versions for longer than this. */
     HOLD_MAX_MS = 5 * 60 * 1000,
@@ -70,22 +73,24 @@ struct retention {
     /* The earliest times for the next check of the history's size, the next check of its age, and
      * the next warning about an early compaction. */
     uint64_t check_ms, age_check_ms, warn_ms;
-    /* Until this time, the status reports that a lack of disk space has forced a compaction. */
+    /* After a lack of disk space has forced an early compaction, the node's status reports that
+     * fact until this time. */
     uint64_t early_until_ms;
-    /* When a compaction for lack of space last kept the newest revisions (see
-     * spare_last_seconds). */
+    /* When disk space is short, the first compaction spares the last few seconds of history (see
+     * spare_last_seconds).  This is the time at which that last happened. */
     uint64_t spared_ms;
     /* How many bytes of history the leader last decided to drop for lack of disk space, and when.
      * `cut_bytes` is 0 while space is not short. */
     uint64_t cut_bytes, cut_ms;
     uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
-    /* The size at which the history has stopped growing, to protect a two-node cluster's disks (see
-     * limit_for_copies). 0 if the history may grow. */
+    /* In a cluster of two nodes and a witness, the history stops growing when disk space gets short
+     * (limit_for_copies).  This is the size at which it stopped, or 0 if it may grow. */
     uint64_t frozen_bytes;
-    /* The oldest revision that reads have asked to keep: [0] in the current period of HOLD_MS, and
-     * [1] in the previous period. UINT64_MAX means that no read has asked. */
+    /* The oldest revision that reads in progress still need (see retention_hold).  Time is divided
+     * into periods of HOLD_MS: held[0] is for the current period, and held[1] for the previous one.
+     * UINT64_MAX means that no read needed a revision. */
     uint64_t held[2];
-    uint64_t period_ms; /* When the current period of HOLD_MS ends. */
+    uint64_t period_ms; /* When the current period of `held[0]` ends.  Each period lasts HOLD_MS. */
     /* `active` is the oldest revision that a read has used within about the last second. The value
      * is outdated after `active_until_ms`. */
     uint64_t active, active_until_ms;
@@ -123,8 +128,9 @@ static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t now_
                   statemachine_history_bytes(node->sm));
 }
 
-/* Returns the wall-clock time before which revisions exceed the configured age of the history.
- * Returns 0 if there is no limit on the age, or if the age was checked only recently. */
+/* Returns a wall-clock cutoff: revisions from before that time are older than
+ * `config.history_age_ms` allows.  Returns 0 if there is no age limit, or if the next check of the
+ * age is not due yet. */
 static uint64_t age_limit(struct node *node, uint64_t now_ms)
 {
     uint64_t age_ms = node->config.history_age_ms, wall_ms = node->host.wall_ms(node->host.arg);
@@ -134,11 +140,12 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
     return wall_ms - age_ms;
 }
 
-/* Returns the revision to compact at when disk space is short, which is at most `revision`.
+/* Limits a compaction that is caused by low disk space.  `revision` is where the caller wants to
+ * compact.  Returns the revision to use instead, which is never higher.
  *
- * Paged lists and watchers need the last few seconds of history. So the first compaction drops only
- * revisions that are older than SPARED_MS. If space is still short a moment later, after the nodes
- * have had time to delete those, the full `revision` is returned. */
+ * Paged lists and watchers need the last few seconds of history.  So the first compaction drops
+ * only revisions that are older than SPARED_MS.  The nodes then get SPARED_WAIT_MS to delete them.
+ * If space is still short after that, the function returns `revision` unchanged. */
 static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -179,12 +186,12 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
     return retention->limit_bytes;
 }
 
-/* Returns a limit on the history's size in bytes for a cluster of two nodes and a witness, or
- * UINT64_MAX if no limit is needed.
+/* Returns a limit on the history's size in bytes, for a cluster of two data nodes and a witness (a
+ * voter without data).  Returns UINT64_MAX if no limit is needed.
  *
- * If the disk of either node fills up, new writes have only one copy. So the history stops growing
- * when the free space is less than half of the history's size. The history is not shrunk further,
- * because the shortage may be brief. */
+ * If the disk of either data node fills up, new writes are stored on only one node.  To prevent
+ * that, the history stops growing when the free disk space is less than half of the history's size.
+ * The history is only kept at that size and not shrunk, because the lack of space may be brief. */
 static uint64_t limit_for_copies(struct node *node, uint64_t history)
 {
     uint64_t *frozen = &node->retention->frozen_bytes;
@@ -212,8 +219,9 @@ static void compact(struct node *node, uint64_t now_ms)
         return;
     enum err err = statemachine_find_compaction(node->sm, wanted, before_ms, &revision);
     node_damaged(node, err);
-    /* The search keeps at least `wanted` bytes, so it finds nothing to drop if the oldest revision
-     * is large. Space is short, so drop that one revision anyway. */
+    /* statemachine_find_compaction keeps at least `wanted` bytes of history, so it finds nothing to
+     * drop if the oldest revision alone is large.  When disk space is short, drop the oldest
+     * revision anyway. */
     if (err == OK && is_short && revision == compacted) {
         uint64_t oldest = max_u64(compacted, 1);
         revision = min_u64(oldest + 1, statemachine_applied_revision(node->sm));
@@ -258,9 +266,10 @@ static void expire_holds(struct retention *retention, uint64_t now_ms)
     retention->held[0] = UINT64_MAX;
 }
 
-/* Decides whether to begin a sweep, which deletes compacted versions from the state. A sweep
- * rewrites pages all over the file, so normally it waits until there is enough to delete. It also
- * waits for reads that still use old revisions. The less disk space is free, the less it waits. */
+/* Decides whether to begin a sweep, which deletes compacted versions from the state.  A sweep
+ * rewrites pages all over the file, so it is normally postponed until there is enough to delete,
+ * and while reads still use old revisions.  The less disk space is free, the sooner the sweep
+ * begins. */
 static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -281,8 +290,8 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     uint64_t state_gib = 1 + (space->state.used_bytes >> 30);
     uint64_t delay_ms = is_worthwhile ? SWEEP_DELAY_MIN_MS : SWEEP_DELAY_MS * state_gib;
     retention->needs_space = free_bytes / 2 <= unswept;
-    /* Writes would soon be refused for lack of space, so delete everything that is compacted, even
-     * if reads still use it. */
+    /* If writes would soon be refused for lack of space, delete all compacted versions, even those
+     * that reads still use. */
     if (free_bytes <= unswept / 2)
         statemachine_begin_sweep(node->sm, UINT64_MAX);
     else if (node->demanded_sweep > statemachine_horizon(node->sm) && !cuts_off_a_read)
@@ -302,10 +311,12 @@ static bool is_sweep_urgent(const struct node *node)
            space_last_sample(node)->is_tight;
 }
 
-/* Continues to delete compacted versions, within this iteration's budget of processor time. Unless
- * that is urgent, it uses only a small part of the budget. It also pauses while the write buffer is
- * being flushed, to leave the remaining buffer space to client writes. The end of the flush wakes
- * the node again. */
+/* Continues to delete compacted versions, within the processor time that this iteration of the
+ * event loop has left.
+ *
+ * Unless the deletion is urgent, it is restrained in two ways.  It uses only a small part of that
+ * time.  And it pauses while the write buffer is being flushed, to leave the remaining buffer space
+ * to client writes.  The end of the flush wakes the node again. */
 static void sweep(struct node *node)
 {
     bool is_urgent = is_sweep_urgent(node);

@@ -21,8 +21,8 @@
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 
-/* A follower waits at least this long for the leader's answer. After a timeout, the client gets
- * only what this node knows by itself. */
+/* The minimum timeout for a follower's request to the leader.  If the request times out, the client
+ * gets only the information that the follower has locally. */
 enum { TIMEOUT_MS = 500 };
 
 /* ---- fault tolerance (docs/internals/HEALTH.md)
@@ -58,11 +58,12 @@ static bool is_majority(const struct graph *graph, unsigned set)
     return raft_majority_bound(graph->raft, is_missing) == 0;
 }
 
-/* Whether the voters in the set `alive` are certain to elect a leader.
+/* Returns true if the voters in the set `alive` are certain to elect a leader.
  *
- * A node that reaches no majority cannot be elected. Its log may also be the longest, so it may
- * refuse to vote for the others. Such nodes are removed from the set until none is left to remove.
- * If a node with data remains, the one with the longest log can win. */
+ * A node that cannot reach a majority cannot be elected.  Its vote cannot be relied on either,
+ * because it may have the longest log.  So the loop removes such nodes from the set until the set
+ * stops changing.  If any node other than a witness remains, the one with the longest log can
+ * win. */
 static bool can_elect(const struct graph *graph, unsigned alive)
 {
     for (unsigned before = 0; alive != before;) {
@@ -87,22 +88,22 @@ static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
     return peer == NULL || measured_round_trip_us(&peer->report.measured, to) > 0;
 }
 
-/* Whether the members `a` and `b` can reach each other. A round trip that either of them has
- * measured proves both directions, which matters because a witness measures none. Links of the
- * leader itself pass the check for round trips, since a member that the leader cannot reach already
- * counts as unhealthy. */
+/* Returns true if the members `a` and `b` can reach each other.  It is enough that one of them has
+ * measured a round trip to the other.  (A witness never measures any.)  If one of them is this
+ * leader, no round trip is required, because a member that the leader cannot reach already counts
+ * as unhealthy. */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
     return a == b || ((has_round_trip(node, a, b) || has_round_trip(node, b, a)) &&
                       !blocked_between(node, a, b));
 }
 
-/* Returns the set of voters that are healthy enough to count towards a majority, and marks the
- * other voters as `is_weak`.
+/* Returns a bit mask of the voters that are healthy enough to count towards a majority, and sets
+ * `is_weak` for the other voters.
  *
- * A voter with a full disk counts only if a majority is full, since new data is then refused
- * anyway. A voter that lags never counts: writes would have to wait for it, or the witness would
- * refuse to vote for it. */
+ * A voter with a full disk counts only if a majority has full disks, because new data is then
+ * refused anyway.  A voter that lags never counts.  Writes would have to wait for it, or a witness
+ * (a voter without a log) would refuse to vote for it. */
 static unsigned find_sound_voters(const struct node *node, struct leader_view *view)
 {
     const struct raft_members *members = raft_members(node->raft, NULL, NULL);
@@ -138,8 +139,8 @@ static void judge_tolerance(const struct node *node, struct leader_view *view)
     }
     for (uint32_t i = 0; i < view->n; i++)
         view->members[i].is_needed = contains(sound, i) && !serves(&graph, sound & ~(1u << i));
-    /* `fatal` becomes the smallest number of failed voters that stops the cluster. The loop visits
-     * every non-empty subset of `sound`. */
+    /* Compute `fatal`, the smallest number of voters whose failure would stop the cluster.  `sound`
+     * is the bit mask of the healthy voters, and the loop visits each of its non-empty subsets. */
     int fatal = serves(&graph, sound) ? VOTERS_MAX / 2 + 1 : 1;
     for (unsigned failed = sound; failed != 0; failed = (failed - 1) & sound)
         if (__builtin_popcount(failed) < fatal && !serves(&graph, sound & ~failed))
@@ -241,9 +242,10 @@ void info_applied(struct node *node)
             (view->commit > statemachine_applied(node->sm) && !node_is_witness(node)))
             continue;
         TAILQ_REMOVE(&node->infos, op, link);
-        /* A witness has no log, and learns of membership changes only from the reply to its next
-         * status report. If its list of members differs from the leader's, the request fails, so
-         * that the client does not take the outdated list for the leader's. */
+        /* A witness (a voter without a log) learns of membership changes only from the reply to its
+         * next status report, so its list of members may be outdated.  If the list differs from the
+         * leader's, fail the request.  Otherwise the client would mistake the outdated list for the
+         * leader's. */
         bool is_stale = node_is_witness(node) && !has_same_members(node, view);
         node_complete(node, op, is_stale ? ERR_NO_LEADER : OK);
     }

@@ -11,8 +11,9 @@
 #include <holdfast/raft.h>
 
 void info_submit(struct node *node, struct op *op);
-/* Call after applying entries. Completes the requests that have the leader's answer, and were
- * waiting for this node to reach the leader's commit index. */
+/* Call after applying entries.  A request that has received the leader's answer still waits until
+ * this node has applied the leader's commit index.  This function completes the requests whose wait
+ * is over. */
 void info_applied(struct node *node);
 /* Fails the requests whose deadline has passed at `now_ms`. UINT64_MAX fails all requests. */
 void info_expire(struct node *node, uint64_t now_ms);

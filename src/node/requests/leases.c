@@ -1,23 +1,23 @@
-/* leases.c - renews and ends leases. The leader decides when a lease expires, by its own monotonic
+/* leases.c - renews and ends leases.  The leader decides when a lease expires, by its own monotonic
  * clock.
  *
- * A client may rely on its lease for the full time to live, counted from the moment when it *sent*
- * the last keepalive that was answered. A lease must never end earlier, even if the leader changes.
- * These rules ensure that:
+ * A client may rely on its lease for the full time to live, counted from when it *sent* its last
+ * successful keepalive.  Three rules ensure that a lease never ends earlier, even if the leader
+ * changes:
  *
  *   - The leader answers a keepalive only after a majority has confirmed that it still leads, as
- *     for a linearizable read.  So any later leader was elected after the keepalive was sent.  That
- *     leader gives each lease its full time again, minus the time that the lease has certainly
- *     spent without a keepalive (see "the lease clock" below).
- *   - Once the leader has proposed the end of a lease, it refuses keepalives for that lease,
- *     because the entry may be applied at any moment.  A later leader answers keepalives only when
- *     it has applied all earlier entries, including such an end.
- *   - An expiry that is still queued when the term ends is dropped, even if this node leads again.
- *     Another leader may have renewed the lease in between.
+ *     for a linearizable read.  So any later leader was elected after the keepalive was sent.
+ *     A new leader gives each lease its full time again, minus the time that the lease has
+ *     certainly spent without a keepalive (see "the lease clock" below).
+ *   - Once the leader has proposed an entry that ends a lease, it refuses keepalives for that
+ *     lease, because the entry may be applied at any moment.  For the same reason, a new leader
+ *     answers keepalives only after it has applied all entries of earlier terms.
+ *   - If the leader's term ends while the expiry of a lease is still queued, the expiry is
+ *     dropped.  Even if this node leads again, another leader may have renewed the lease.
  *
- * The state machine keeps the leases sorted by deadline (`due_ms`). A deadline is valid only in the
- * term that has set it. Deadlines of earlier terms sort first, so a new leader recomputes them
- * all. */
+ * The state machine keeps the leases sorted by deadline (`due_ms`).  A deadline is valid only in
+ * the term in which it was set.  Deadlines of earlier terms sort first, so a new leader recomputes
+ * them all. */
 #include "leases.h"
 
 #include "../modes.h"
@@ -57,9 +57,9 @@
 
 enum {
     INTERVAL_MIN_MS = 20,
-    /* The leader logs the elapsed time at intervals of 1/INTERVAL_PART of the shortest time to
-     * live. An election loses the time since the last such entry, so a lease may end that much
-     * later. */
+    /* The leader writes the elapsed time into the Raft log at intervals of 1/INTERVAL_PART of the
+     * shortest lease's time to live.  A new leader does not know how much time has passed since the
+     * last of these entries, so an election can make a lease end that much later. */
     INTERVAL_PART = 20,
 };
 
@@ -67,10 +67,11 @@ struct lease_clock {
     /* The last term in which this node was leader and had applied all entries of earlier terms. */
     raft_term term;
     uint64_t inherited_ms; /* The value of the replicated lease clock at the start of `term`. */
-    /* The leader's time up to this moment has been proposed for the lease clock, or no lease needed
-     * it to be counted. */
+    /* The leader regularly logs its elapsed time, to advance the replicated lease clock.  The next
+     * such entry covers the time since `counted_ms`.  While no lease needs the clock, `counted_ms`
+     * advances without an entry. */
     uint64_t counted_ms;
-    /* True if leases from earlier terms may still be without a keepalive in this term. */
+    /* True if some lease from an earlier term may not have had a keepalive in this term yet. */
     bool has_inherited;
 };
 
@@ -79,37 +80,40 @@ static bool is_running(const struct node *node)
     return node->role == RAFT_LEADER && node->lease_clock->term == node->term;
 }
 
-/* Returns for how long the lease had certainly been without a keepalive when this node was elected,
- * or 0 if that is unknown. */
+/* Returns the minimum time that the lease had gone without a keepalive when this node became
+ * leader.  Returns 0 if that time is unknown. */
 static uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease)
 {
     bool is_known = is_running(node) && lease->renewal == LEASE_TIMED;
     return is_known ? excess(node->lease_clock->inherited_ms, lease->silent_since_ms) : 0;
 }
 
-/* Returns when the leader must next log its elapsed time, or UINT64_MAX if no lease needs that. */
+/* Returns when the leader must propose the next log entry that advances the lease clock, or
+ * UINT64_MAX if no lease needs such an entry. */
 static uint64_t lease_clock_deadline(const struct node *node)
 {
     const struct lease_clock *clock = node->lease_clock;
     uint64_t span_ms = statemachine_silent_ttl_ms(node->sm, node->term);
     if (!is_running(node) || !modes_can_begin_own_work(node) || span_ms == UINT64_MAX)
         return UINT64_MAX;
-    /* Each election loses the time since the last logged interval. If terms are short, leases from
-     * earlier terms would then never expire. So the intervals are also kept short in relation to
-     * the length of this term so far. */
+    /* The leader logs its elapsed time at intervals, and the time since the last of those entries
+     * is lost at an election.  If every term were shorter than the interval, leases from earlier
+     * terms would never expire.  So while such leases may exist, also limit the interval to a
+     * fraction of this term's length so far. */
     if (clock->has_inherited)
         span_ms = min_u64(span_ms, clock->counted_ms - node->led_since_ms);
     return clock->counted_ms + max_u64(span_ms / INTERVAL_PART, INTERVAL_MIN_MS);
 }
 
-/* On the leader, proposes an entry that advances the lease clock, if one is due. Returns false if
+/* On the leader, proposes an entry that advances the lease clock, if such an entry is due.  The
+ * lease clock is a replicated counter of elapsed time (see the top of this file).  Returns false if
  * the leader has not yet applied all entries of earlier terms. */
 static bool lease_clock_run(struct node *node)
 {
     struct lease_clock *clock = node->lease_clock;
     raft_index last = raft_last_index(node->raft);
-    /* Read the time after `last`, so that every lease granted up to that entry was requested before
-     * `now_ms`. */
+    /* Read the clock only after reading `last`.  Every lease that was granted up to entry `last`
+     * was then requested before `now_ms`, so its countdown cannot start too early. */
     uint64_t now_ms = node_now(node);
     if (node->led_term != node->term) {
         node->led_term = node->term;
@@ -137,8 +141,8 @@ static bool lease_clock_run(struct node *node)
 
 /* ---- deadlines */
 
-/* The clocks of the leader and a client may differ in speed by one part in this many. Each lease
- * gets that much extra time. */
+/* The clocks of the leader and a client may differ in speed by up to 1/DRIFT.  So each lease's time
+ * to live is extended by that fraction. */
 enum { DRIFT = 1000 };
 
 static uint64_t full_ms(const struct lease *lease)
@@ -153,8 +157,8 @@ static uint64_t leases_due_ms(const struct node *node, const struct lease *lease
         return lease->due_ms;
     if (lease->renewal == node->term || node->led_term != node->term ||
         lease->info.granted > node->led_index)
-        /* The lease was granted or renewed in this term, or the term's timers have not started. No
-         * earlier time counts against the lease. */
+        /* The lease was granted or renewed in this term, or this node has not yet started the lease
+         * timers for this term.  So the lease gets its full time to live from now. */
         return now_ms + full_ms(lease);
     return node->led_since_ms + excess(full_ms(lease), lease_clock_silence_ms(node, lease));
 }
@@ -193,8 +197,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL)
         return ERR_NO_LEASE;
-    /* A lease cannot be renewed once its end was proposed. Nor can a keepalive renew the implicit
-     * lease of a single key with a time to live: only a write to that key does. */
+    /* A lease cannot be renewed once the leader has proposed to end it.  A keepalive also cannot
+     * renew the implicit lease of a key with a time to live (`single`).  Only a write to that key
+     * renews such a lease. */
     if (!command->readonly && (ends || lease->info.single))
         return ERR_NO_LEASE;
     if (!command->readonly) {
@@ -212,9 +217,10 @@ static enum err renew(struct node *node, const struct command *command, struct k
     return OK;
 }
 
-/* Extends the lease, and then asks a majority to confirm that this node still leads. The
- * confirmation may take a while, and the lease must not expire meanwhile. Extending a lease is
- * always safe, so only the answer to the client waits for the confirmation. */
+/* Extends the lease, and then asks a majority to confirm that this node is still the leader.  The
+ * extension comes first, so that the lease cannot expire while the confirmation is pending.
+ * Extending a lease is always safe; only the answer to the client must wait for the
+ * confirmation. */
 static void submit_keepalive(struct node *node, struct op *op)
 {
     struct command command;
@@ -232,8 +238,8 @@ void leases_take_keepalives(struct node *node)
         submit_keepalive(node, op);
 }
 
-/* The first keepalive of a lease in a term. Its answer waits until the log has recorded the renewal
- * with a COMMAND_RENEW_LEASE. */
+/* Holds the first keepalive that a lease gets in a term.  The leader answers that keepalive only
+ * after it has recorded the renewal in the log with a COMMAND_RENEW_LEASE. */
 struct first_keepalive {
     struct node *node;
     struct op *op;
@@ -276,9 +282,9 @@ bool leases_confirmed(struct node *node, struct op *op)
     if (!op_is_write(op) || op->write.confirming_term == 0)
         return false;
     if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
-        /* The confirmation was requested in an earlier term. Since then, another leader may have
-         * logged the end of the lease, which this node may not have applied yet. So confirm
-         * again. */
+        /* A majority was asked to confirm this node's leadership for the keepalive, but in an
+         * earlier term.  Since then, another leader may have logged the end of the lease, and this
+         * node may not have applied that entry yet.  So ask for a new confirmation. */
         submit_keepalive(node, op);
         return true;
     }
@@ -299,18 +305,21 @@ bool leases_confirmed(struct node *node, struct op *op)
 /* ---- expiry: the leader proposes the revocation of expired leases */
 
 enum {
-    /* The processor time, in the units of node->work, to recompute the deadline of one lease, and
-     * to propose the end of one lease. */
+    /* The estimated processor time, in units of about 50 ns, of recomputing one lease's deadline
+     * (WORK_CHECK) and of proposing one lease's revocation (WORK_EXPIRY). */
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
-    /* If applying one entry takes this long, no lease expires for as long again afterwards, but for
-     * at most GRACE_MAX_MS. */
+    /* No keepalives are answered while an entry is being applied.  So if applying one entry takes
+     * at least this long, lease expiry is suspended afterwards.  The suspension lasts as long as
+     * the entry took, up to GRACE_MAX_MS. */
     LONG_ENTRY_MS = 100,
     GRACE_MAX_MS = 1000,
 };
 
 struct expiry {
-    raft_index entry;   /* The log entry that is being applied over several iterations, or 0. */
+    /* The log entry that is being applied, if applying it takes several iterations of the event
+     * loop.  Otherwise 0. */
+    raft_index entry;
     uint64_t since_ms;  /* When this node began to apply `entry`. */
     uint64_t resume_ms; /* No lease expires before this time. */
 };
@@ -321,10 +330,10 @@ void leases_start(struct node *node)
     node->expiry = memory_new(sizeof *node->expiry);
 }
 
-/* Returns true while no lease may expire, because this node is applying a slow entry or has just
- * finished one. No keepalives are answered during such an entry, and a client sends its next
- * keepalive only after the answer. That delay is not the client's fault, and must not cost it the
- * lease. */
+/* Returns true if lease expiry is suspended, because this node is applying a slow entry or has just
+ * finished one.  The node answers no keepalives while it applies the entry, and a client sends its
+ * next keepalive only after the previous one was answered.  The client must not lose its lease
+ * because of this delay. */
 static bool is_suspended(struct node *node, uint64_t now_ms)
 {
     struct expiry *expiry = node->expiry;

@@ -1,16 +1,16 @@
 /* queries.c - reads the state for a client, and copies the result into the client's request.
  *
- * A small value is read at once. Everything else is a *large read*: it waits in a queue (reads.c),
- * and proceeds in parts, each with a budget of processor time. Entries are applied between the
- * parts. That does not affect the result, because a read of keys stays at one fixed revision.
+ * A small value is read at once.  Everything else is a *large read*: it waits in a queue (reads.c),
+ * and proceeds in parts, each with a budget of processor time.  Log entries are applied between the
+ * parts.  They do not affect the result, because a read of keys stays at one fixed revision.
  *
- * A small read is also put off in three cases:
+ * Even a small read is deferred in three cases:
  *
  *   - The current iteration of the event loop has already waited too long for the disk.
  *   - The read needs disk pages that are not cached.  The store fetches them in the background.
- *   - The read looks up the past: the revision of a time, or an old version of a key.  Such a
- *     lookup reads other changes on its way, and may be slow.  So each iteration does only a
- *     limited amount of these lookups at once, and queues the rest like large reads. */
+ *   - The read asks for an old version of a key, or for the revision at a given time.  These
+ *     lookups can be slow, because they read other changes on their way.  So each iteration
+ *     serves only a limited amount of them at once, and queues the rest like large reads. */
 #include "queries.h"
 
 #include "access.h"
@@ -34,8 +34,9 @@ enum {
     LARGE_VALUE = 64 * 1024,
     WORK_NEXT_LEASE = 2,
     PAST_LOOKUPS_WORK_MAX = WORK_PER_ITERATION / 4,
-    /* A page that was fetched in the background may be evicted again before the read uses it. After
-     * this many attempts, the read blocks on the disk instead. */
+    /* If a get needs a disk page that is not cached, the page is fetched in the background and the
+     * get is retried.  The page may be evicted again before the retry.  After this many attempts,
+     * the get blocks on the disk instead. */
     PAGE_WAITS_MAX = 8,
 };
 
@@ -55,17 +56,18 @@ static void set_seen(struct read_point *read, struct moment moment)
     read->seen_time_ms = moment.time_ms;
 }
 
-/* Whether a lookup of a past revision may run now. A queued read has a budget of processor time in
- * `work`, and always may. A new read has none (`work` is NULL), and shares a limit for each
- * iteration with the other new reads. */
+/* Returns true if a read may look up a past revision now.  A queued read always may, because it has
+ * its own budget of processor time in `work`.  For a newly arrived read, `work` is NULL.  All newly
+ * arrived reads share one limit per iteration of the event loop. */
 static bool may_look_up_past(const struct node *node, const uint64_t *work)
 {
     return work != NULL || node->past_lookups_work < PAST_LOOKUPS_WORK_MAX;
 }
 
-/* Accounts for the processor time of a lookup of a past revision. `work_before` is what
- * statemachine_rows_work returned before the lookup. The cost comes out of the read's budget
- * `*work`, or out of the iteration's shared limit if `work` is NULL. */
+/* Charges the processor time that was spent on looking up a past revision.  The time is subtracted
+ * from the read's own budget `*work`.  If `work` is NULL, the time counts toward a limit that all
+ * new reads share in each event loop iteration.  `work_before` is the value of
+ * statemachine_rows_work before the lookup. */
 static void charge_past_lookup(struct node *node, uint64_t *work, uint64_t work_before)
 {
     uint64_t spent = statemachine_rows_work(node->sm) - work_before;
@@ -77,8 +79,10 @@ static void charge_past_lookup(struct node *node, uint64_t *work, uint64_t work_
     node->work_done += spent;
 }
 
-/* Converts read->at to a revision, and stores that in read->seen_revision. Returns false if the
- * lookup may not run now, in which case the request must be queued as a large read. */
+/* Converts read->at, a point in the past such as a time, to a revision, and stores it in
+ * read->seen_revision.  Returns false if such lookups have used up their processor time for this
+ * iteration of the event loop.  The caller must then put the request in the queue of large
+ * reads. */
 static bool resolve(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     struct moment moment;
@@ -91,9 +95,10 @@ static bool resolve(struct node *node, struct read_point *read, uint64_t *work, 
     return true;
 }
 
-/* Fixes the revision at which the request reads (read->view), unless an earlier call has done so.
- * Returns false if the request must be queued as a large read first. Otherwise returns true, and
- * may set `*err`. */
+/* Chooses the revision at which the request reads, and stores it in read->view, unless an earlier
+ * call has done so.  Returns false if the revision requires a lookup in the history that may not
+ * run now; the caller must then queue the request as a large read.  Otherwise returns true, and may
+ * set `*err`. */
 static bool choose_view(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     if (read->view.revision != 0)
@@ -126,8 +131,9 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     if (reads_past)
         charge_past_lookup(node, work, work_before);
     if (*err == ERR_OVERLOADED) {
-        /* A disk page is not cached, and the store is fetching it. The read will start afresh at a
-         * newly chosen revision, so the current revision need not be kept for it. */
+        /* The get needs a page that is not cached, and the store is fetching it from disk.  The
+         * read will restart later at a new revision.  Clear its current revision, so that the node
+         * need not retain that revision meanwhile. */
         op->read.view.revision = 0;
         op->read.awaited_pages = node->state->pages_requested;
         op->read.page_waits++;
@@ -186,7 +192,7 @@ static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err
     return done;
 }
 
-/* Unlike a list, a read of the history does not make the node keep old revisions. Changes that are
+/* Reading the history does not hold back compaction, as listing keys does.  Changes that are
  * compacted during the read are simply missing from the result. */
 static bool read_history(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
@@ -224,8 +230,9 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 
 /* ---- roles, tokens and leases */
 
-/* Reads a lease and a page of its keys. Other clients may have bound keys to the lease that this
- * client must not see. So the permissions are checked after the page has been read. */
+/* Reads a lease and a page of its keys.  Other clients may have attached keys to the lease, and
+ * this client may not be allowed to see those keys.  So the permissions are checked only after the
+ * page has been read. */
 static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct lease_get_op *get = &op->lease;
@@ -249,9 +256,9 @@ static bool reads_all_keys(struct node *node, const struct op *op)
            auth_allows_prefix(&identity.rights, ACCESS_READ, slice_of("", 0));
 }
 
-/* Returns OK if the client with this token may see the lease in a list, or else ERR_FORBIDDEN. Any
- * client that knows the id of a lease without keys can use or end that lease. So only its creator
- * sees such a lease. */
+/* Returns OK if the client with this token may see the lease in a list, or else ERR_FORBIDDEN.  A
+ * lease without keys is shown only to its creator, because any client that learned its id could use
+ * or end it. */
 static enum err authorize_listing(struct node *node, const struct lease *lease, uint64_t token,
                                   uint64_t *work)
 {

@@ -8,12 +8,12 @@
 #include <holdfast/err.h>
 #include <holdfast/op.h>
 
-/* Performs the read `op`, whose permissions the caller has checked. Returns true if the read has
+/* Performs the read `op`, whose permissions the caller has checked.  Returns true if the read has
  * ended, with its error code in `*err`.
  *
- * Pass NULL for `work` at first: the read is then done only if it is small. If the function returns
- * false, call it again later with a budget of processor time in `*work`, which it reduces by the
- * time spent. */
+ * On the first call, pass NULL for `work`.  Only a small read completes in that call.  If the
+ * function returns false, call it again later with a budget of processor time in `*work`.  It
+ * subtracts the time that it spends from the budget. */
 bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err);
 /* Returns the bytes of results that an unfinished read has collected so far. */
 size_t query_bytes(const struct op *op);

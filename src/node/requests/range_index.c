@@ -118,9 +118,10 @@ void ranges_remove(struct ranges *ranges, struct range_node *node)
 struct range_node *ranges_find_containing(const struct ranges *ranges, struct slice key)
 {
     struct range_node *node = ranges->root;
-    /* The search never has to backtrack. It goes left if some range on the left ends after the key.
-     * If that range does not contain the key, it must begin after the key. Then this node's range
-     * and all ranges on the right begin after the key too. */
+    /* The search never has to backtrack.  It goes left if some range in the left subtree ends after
+     * the key.  Either that range contains the key, or it begins after the key.  In the second
+     * case, this node's range and all ranges in the right subtree also begin after the key, so none
+     * of them can contain it. */
     while (node != NULL) {
         if (node->left != NULL &&
             (node->left->top.size == 0 || slice_compare(key, node->left->top) < 0)) {

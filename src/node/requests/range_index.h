@@ -1,13 +1,14 @@
-/* range_index.h - an index of ranges of keys, which finds the ranges that contain a given key. The
- * node uses it to find the watches that a change concerns.
+/* range_index.h - an index of ranges of keys, which finds the ranges that contain a given key.  It
+ * is used to find the watches that a change concerns.
  *
- * The index is a treap (a randomized search tree), ordered by the lower bound. Each node stores the
- * greatest upper bound in its subtree, as `top`. With n ranges, a search takes O(log n) steps.
+ * The index is a treap (a randomized search tree), ordered by the lower bound.  Each tree node
+ * stores the greatest upper bound in its subtree, as `top`.  With n ranges, a search takes O(log n)
+ * steps.
  *
  * Example, with the ranges [a,z), [f,h) and [m,p):
  *
- *                  [f,h) top z
- *          [a,z) top z     [m,p) top p
+ *                    [f,h) top z
+ *            [a,z) top z     [m,p) top p
  *
  * A search for "q" goes left, because that subtree's `top` is above "q", and finds [a,z). */
 #ifndef NODE_REQUESTS_RANGE_INDEX_H
@@ -32,7 +33,7 @@ struct ranges {
 
 /* Returns the node that has exactly these bounds, or NULL if there is none. */
 struct range_node *ranges_find(const struct ranges *ranges, struct slice lower, struct slice upper);
-/* Adds the node to the index. No node with the same bounds may be in the index. */
+/* Adds `node` to the index.  The index must not already contain a node with the same bounds. */
 void ranges_insert(struct ranges *ranges, struct range_node *node);
 void ranges_remove(struct ranges *ranges, struct range_node *node);
 /* Returns one of the ranges that contain `key`, or NULL if none does. To get all of them, remove

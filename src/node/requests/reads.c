@@ -2,13 +2,19 @@
  * queries.c perform it.
  *
  * A linearizable read needs a *read index*: a log index that covers everything committed before the
- * read arrived (ReadIndex, thesis 6.4). The read is served once that index is applied. All reads of
- * one iteration of the event loop share one request for a read index, called a *round*. The leader
- * asks its Raft core, and a follower asks the leader.
+ * read arrived (ReadIndex, thesis 6.4).  The read is served once that index is applied.  All reads
+ * of one iteration of the event loop share one request for a read index, called a *round*.  The
+ * leader asks its Raft core, and a follower asks the leader.
  *
- * A read passes through these lists of `struct reads`, and skips those that it does not need:
+ * A read passes through these lists of `struct reads` in order, and skips those that it does not
+ * need:
  *
- *     asking -> a round -> applying -> behind -> cold or large -> done */
+ *   asking     waits for the next round to begin
+ *   rounds     waits for the read index
+ *   applying   waits until the read index is applied
+ *   behind     waits for a future revision, or for compacted versions to be deleted
+ *   cold       waits for pages from the disk, or
+ *   large      is served in several turns */
 #include "reads.h"
 
 #include "../health/serving.h"
@@ -37,20 +43,21 @@ enum {
     /* At most this many requests for a read index are in flight. Reads that arrive meanwhile share
      * the next request. */
     ROUNDS_MAX = 2,
-    /* A follower waits this long before it asks again for a read index, if the leader was
-     * unreachable or has refused. */
+    /* If a follower's request for a read index was refused or did not reach the leader, the
+     * follower waits this long before it asks again. */
     RETRY_MS = 20,
-    /* An unfinished read that has collected more bytes than this is served ahead of its client's
-     * other reads, so that its memory is freed soon. */
+    /* Once an unfinished read has collected more bytes than this, it runs before the same client's
+     * other reads, so that it finishes and frees its memory soon. */
     RESULT_BYTES_MAX = 64 * 1024,
-    /* At most this many unfinished reads above RESULT_BYTES_MAX take turns. A further one runs
-     * before all other reads until it ends. */
+    /* Large reads take turns, and each keeps its partial result in memory.  At most this many reads
+     * with more than RESULT_BYTES_MAX may take turns.  Any further such read runs to its end before
+     * all other reads. */
     LARGE_RESULTS_MAX = 4,
-    /* The fixed cost in processor time of each turn of a large read, in the units of node->work. It
-     * comes on top of reading the state. */
+    /* A large read runs in several turns.  This is the processor time that each turn costs in
+     * addition to reading the state, in units of about 50 ns (node->work). */
     WORK_PER_READ = 2048,
-    /* If more than WAITS_MAX reads wait for a future revision, each periodic check fails at most
-     * this many of them. */
+    /* While more than WAITS_MAX reads wait for a future revision, a periodic check fails the oldest
+     * ones with ERR_OVERLOADED.  One check fails at most this many. */
     EVICTIONS_PER_TICK = 16,
 };
 
@@ -65,7 +72,8 @@ struct round {
 };
 
 struct reads {
-    struct op_list asking; /* These reads wait for the next request for a read index. */
+    /* These reads need a read index, and wait until this node next asks for one. */
+    struct op_list asking;
     struct round rounds[ROUNDS_MAX];
     struct op_list applying; /* These reads have their read index, and wait until it is applied. */
     /* These reads wait for a future revision (`min_revision`), or for compacted versions to be
@@ -75,17 +83,19 @@ struct reads {
      * by op->read.awaited_pages. */
     struct op_list cold;
     uint32_t n_behind;
-    uint32_t n_rechecks; /* How many requests, in all lists, have the stage READ_AUTH_RECHECK. */
-    /* These reads are too large to serve at once. They take turns, and each turn has a budget of
-     * processor time. */
+    /* How many requests, in all lists, were denied a permission and wait for this node to catch up
+     * and check again (READ_AUTH_RECHECK). */
+    uint32_t n_rechecks;
+    /* The reads that are too large to serve in one go.  They take turns, and each turn has a budget
+     * of processor time. */
     struct fair_queue large;
     /* How many reads in `large` have collected more than RESULT_BYTES_MAX. */
     uint32_t n_large_results;
     uint64_t ask_ms; /* A follower does not ask the leader for a read index before this time. */
 
-    /* A pending update of node->fresh_ms, the time up to which the applied state is known to be
-     * complete. That field becomes `fresh_next_ms` once the entry `fresh_next_commit` is applied.
-     * `fresh_next_ms` is 0 if no update is pending. */
+    /* node->fresh_ms is the time up to which the applied state is known to be complete.  It
+     * advances to `fresh_next_ms` once the entry `fresh_next_commit` is applied.  `fresh_next_ms`
+     * is 0 if no such update is pending. */
     uint64_t fresh_next_ms;
     raft_index fresh_next_commit;
 };
@@ -122,8 +132,8 @@ static void done(struct node *node, struct op *op, enum err err, uint64_t stalen
 
 /* ---- tracking how stale the applied state may be */
 
-/* Records that the log up to the index `commit` contains every write that was committed before the
- * time `fresh_ms`. node->fresh_ms advances to that time as soon as `commit` is applied. */
+/* Records that every write that was committed before the time `fresh_ms` has an index of at most
+ * `commit`.  Once the entry `commit` is applied, `node->fresh_ms` advances to `fresh_ms`. */
 static void note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
 {
     if (fresh_ms <= node->fresh_ms)
@@ -170,9 +180,10 @@ static void stop_revision_wait(struct node *node, struct op *op)
 
 /* Returns the last log index whose effects the read `op` can see.
  *
- * An entry that deletes many keys takes several iterations to apply. Reads of keys can already see
- * its effect, because they skip the keys that are still to be deleted. Reads of leases or of the
- * history, and requests that prepare a backup or a digest, need the entry fully applied. */
+ * An entry that deletes many keys is applied over several iterations of the event loop.  Reads of
+ * keys can see its effect before it is finished, because they skip the keys that are still to be
+ * deleted.  Reads of leases or of the history, and requests that prepare a backup or a digest, need
+ * the entry fully applied. */
 static raft_index visible_index(const struct node *node, const struct op *op)
 {
     bool needs_all = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST ||
@@ -180,9 +191,10 @@ static raft_index visible_index(const struct node *node, const struct op *op)
     return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
 }
 
-/* Whether the read must wait for the end of an entry that is being applied in parts. Leases are not
- * versioned, so a read of a lease would see half of that entry. The history would lack the entry's
- * revision, although reads of keys may already show it. */
+/* Returns true if the read must wait until a partly applied log entry has been applied completely.
+ * A read of a lease must wait because leases are not versioned, so it would see half of the entry's
+ * effects.  A read of the history must wait because it would lack the entry's revision, which reads
+ * of keys may already show. */
 static bool waits_for_unfinished_entry(const struct node *node, const struct op *op)
 {
     if (op->type == OP_HISTORY)
@@ -195,12 +207,13 @@ static bool has_large_result(const struct op *op)
     return query_bytes(op) > RESULT_BYTES_MAX;
 }
 
-/* Queues a read that needs more processor time. Clients take turns, and so do the reads of each
+/* Queues a read that needs more processor time.  Clients take turns, and so do the reads of each
  * client.
  *
- * Reads that have collected a large result are treated differently, to limit their memory. Such a
- * read goes second in its client's queue, so at most two of them alternate for each client. If the
- * node has more than LARGE_RESULTS_MAX of them, this read runs before all others until it ends. */
+ * A read that has already collected a large result should finish soon, to free that memory.  So it
+ * goes second in its client's queue instead of last, and at most two of a client's reads with large
+ * results take turns.  If the node has more than LARGE_RESULTS_MAX reads with large results, this
+ * read runs before all others until it ends. */
 static void queue_large(struct node *node, struct op *op)
 {
     struct reads *r = node->reads;
@@ -304,8 +317,8 @@ void reads_submit(struct node *node, struct op *op)
     op->read.view.revision = 0;
     op->read.awaited_pages = 0;
     op->read.page_waits = 0;
-    /* With `sub`, the read also sees some changes of the next revision, so it must wait for that
-     * one. */
+    /* If `sub` is not 0, the read also sees the first changes of the next revision.  It must then
+     * wait until that revision is applied. */
     uint64_t last_revision = op->read.sub > 0 ? op->read.revision + 1 : op->read.revision;
     op->read.min_revision = max_u64(op->read.min_revision, last_revision);
     enum err refusal = serving_refusal(node, GATE_DATA);
@@ -373,8 +386,8 @@ static struct round *free_round(struct node *node)
 static void requeue_round(struct node *node, struct round *round)
 {
     round->active = false;
-    /* The round's reads are older than those in `asking`, so these two steps put them at the
-     * front. */
+    /* Put the round's reads at the front of `asking`, because they are older than the reads there.
+     * TAILQ has no prepend for lists, so concatenate twice. */
     TAILQ_CONCAT(&round->ops, &node->reads->asking, link);
     TAILQ_CONCAT(&node->reads->asking, &round->ops, link);
 }
@@ -419,7 +432,7 @@ void reads_run(struct node *node)
     }
     struct raft_event event = { .type = RAFT_READ, .read.tag = round->tag };
     if (core_step(node, &event, NULL) != RAFT_OK)
-        requeue_round(node, round); /* The next iteration tries again. */
+        requeue_round(node, round); /* The next event loop iteration retries the reads. */
 }
 
 static void set_read_index(struct node *node, struct op *op, raft_index index)
@@ -438,9 +451,9 @@ void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index)
         if (node->reads->rounds[i].active && node->reads->rounds[i].tag == tag)
             round = &node->reads->rounds[i];
     if (round == NULL)
-        /* This is a late answer to a request that was abandoned. Its reads were retried under a new
-         * tag, and must not use this outdated index (known bug B40 in
-         * docs/internals/TESTING.md). */
+        /* This is a late answer to an abandoned request for a read index.  The reads that waited
+         * for it were retried under a new tag, and must not use this outdated index (pitfall B40
+         * in docs/internals/TESTING.md). */
         return;
     if (!ok) {
         retry_later(node, round);
@@ -461,7 +474,8 @@ void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index)
 
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame)
 {
-    (void)from; /* The sender need not be checked, because each tag is sent to only one node. */
+    /* The sender need not be checked, because each request number is sent to only one node. */
+    (void)from;
     reads_on_index(node, frame->request, frame->read_index_reply.ok, frame->read_index_reply.index);
 }
 
@@ -536,8 +550,8 @@ static void expire_large(struct node *node, uint64_t now_ms, enum err err)
     expire(node, &over, now_ms, err);
 }
 
-/* If too many reads wait for a future revision, fails those that have waited longest. The newer
- * ones will usually get their revision soon. Only a few reads fail at a time, because a refused
+/* If too many reads are waiting for a future revision, fails the oldest of them, because the newer
+ * ones will usually get their revision soon.  Each call fails only a few reads, because a refused
  * client may retry immediately. */
 static void evict_oldest_waiters(struct node *node)
 {

@@ -12,32 +12,34 @@
 #include <holdfast/raft.h>
 
 void reads_start(struct node *node);
-/* Takes a read, or a write whose command only reads. A stale read may complete during this call.
- * The request fails with ERR_OVERLOADED if READS_MAX reads are pending. */
+/* Submits a read, or an OP_WRITE whose command only reads.  A read that accepts stale data may
+ * complete during this call.  The request fails with ERR_OVERLOADED if READS_MAX reads are
+ * pending. */
 void reads_submit(struct node *node, struct op *op);
 /* On the leader, obtains a read index for a follower. The request completes as soon as the index is
  * in op->read.index, without waiting for it to be applied. */
 void reads_submit_index_only(struct node *node, struct op *op);
-/* Makes a request of any type wait until this node has applied everything that is committed now, as
- * a linearizable read does. Then passes the request to node->on_admission. */
+/* Makes a request of any type wait, like a linearizable read, until this node has applied every
+ * entry that is committed now.  Then calls node->on_admission, which continues the request. */
 void reads_submit_admission(struct node *node, struct op *op);
-/* Works like reads_submit_admission, for a request that this node's possibly outdated state has
- * denied. Any client can cause such requests. So their wait is short, and beyond AUTH_RECHECKS_MAX
- * of them, they fail with ERR_OVERLOADED. */
+/* Works like reads_submit_admission, for a request to which this node has denied access based on a
+ * possibly outdated state.  Even an unauthorized client can cause such requests.  So they wait only
+ * briefly, and if AUTH_RECHECKS_MAX are already waiting, further ones fail with ERR_OVERLOADED. */
 void reads_submit_auth_recheck(struct node *node, struct op *op);
-/* Sends one request for a read index on behalf of all reads that wait for one. */
+/* Sends a single read index request (Raft's ReadIndex) on behalf of all reads that are waiting for
+ * a read index. */
 void reads_run(struct node *node);
 /* Continues the reads that are too large to serve at once, within the budget node->work. */
 void reads_run_large(struct node *node);
 /* Retries the reads that waited for disk pages, if the state store has fetched those pages. */
 void reads_on_pages(struct node *node);
-/* Fails the reads that were cancelled, or whose deadline has passed at `now_ms`. UINT64_MAX fails
- * all reads. */
+/* Fails the reads that were cancelled, or whose deadline has passed at `now_ms`.  Pass UINT64_MAX
+ * to fail all reads. */
 void reads_expire(struct node *node, uint64_t now_ms);
 void reads_refuse_all(struct node *node, enum err err);
 
-/* Takes the answer to the request for a read index that had the number `tag`. If `ok` is false, the
- * request has failed, and is repeated. */
+/* Handles the answer to the read index request with the number `tag`.  If `ok` is false, the
+ * request has failed and will be retried. */
 void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index);
 /* On a follower, takes the leader's answer to a request for a read index. */
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame);
@@ -50,8 +52,8 @@ void reads_new_leader(struct node *node);
  * request is repeated after a short delay. */
 void reads_peer_lost(struct node *node, raft_id peer);
 
-/* Advances node->fresh_ms, the time up to which the applied state is known to be complete,
- * according to the Raft core's latest heartbeats. */
+/* Updates node->fresh_ms from the Raft core's latest heartbeats.  The applied state contains every
+ * write that the cluster committed before that time. */
 void reads_update_freshness(struct node *node);
 
 #endif

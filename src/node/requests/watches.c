@@ -1,13 +1,14 @@
 /* watches.c - delivers changes to watches.
  *
- * All waiting watches on the same range of keys share a *topic*, and the topics are in an index of
- * ranges. The node reads the key of each new change once, and looks it up in that index. A topic
- * that contains the key leaves the index as a whole, and records the change's revision. So finding
- * the affected watches costs as much for one watch as for ten thousand.
+ * All waiting watches on the same range of keys form a group, called a *topic*.  The topics are
+ * kept in an index of ranges.  The node reads the key of each new change once, and looks it up in
+ * that index.  Each topic whose range contains the key is removed from the index with all its
+ * watches, and records the change's revision.  So finding the affected watches costs no more for
+ * ten thousand watches than for one.
  *
  * The topic's watches then read their changes from that revision on, one watch after the other.
- * Each request completes with its changes, and the client's handler submits a new request for the
- * rest. */
+ * Each watch request completes with the changes that it has read.  To get later changes, the
+ * client's handler submits a new request. */
 
 #include "watches.h"
 
@@ -37,18 +38,20 @@ enum {
     /* The interval at which all watches are checked for deadlines and cancellation. The check
      * visits every watch, so it must not run often. */
     SCAN_MS = 200,
-    /* watches_scan_soon delays its check by 1 ms for every this many watches, which limits the
-     * share of time that checks can take. */
+    /* The delay before a check that watches_scan_soon requests grows by 1 ms per SCANNED_PER_MS
+     * watches.  This limits the share of time spent on checks. */
     SCANNED_PER_MS = 1000,
-    /* A watch with `needs_leader` fails once the node has had no leader for this many times
-     * node_retry_ms. That is longer than an ordinary election takes. */
+    /* A watch that has `needs_leader` set fails once the node has been without a leader for
+     * CUT_OFF_RETRIES * node_retry_ms().  An ordinary election takes less time. */
     CUT_OFF_RETRIES = 3,
-    /* The processor time, in the units of node->work, that a watch gets for its first search for
-     * changes. A watch that needs more continues in the list `behind`. */
+    /* The processor time, in units of about 50 ns, that a watch gets for its first search for
+     * changes.  A watch that needs longer is put on the list `behind`, and continues later. */
     WORK_FIRST_TURN = WORK_SLICE / 8,
-    /* The processor time for completing a watch, in the units of node->work. */
+    /* The processor time that completing one watch request costs, in the units of `node->work`
+     * (about 50 ns). */
     WORK_COMPLETE = 256,
-    /* Formatting and sending this many bytes of changes costs one unit of node->work. */
+    /* Formatting and sending this many bytes of changes is counted as one unit (about 50 ns) of the
+     * processor time budget, node->work. */
     SENT_PER_WORK = 8,
     /* The first revision that can have a change. Revision 1 is the empty store. */
     FIRST_CHANGE = 2,
@@ -56,8 +59,8 @@ enum {
 
 /* A topic is a group of waiting watches that all have the same range of keys. */
 struct topic {
-    /* This field must come first, because pointers that the index of ranges returns are cast to
-     * `struct topic`. */
+    /* This field must come first, because the range index returns a `struct range_node *`, which is
+     * cast to `struct topic *`. */
     struct range_node range;
     struct op_list watches; /* The requests are linked through op->watch.link, not op->link. */
     bool has_changes;
@@ -70,20 +73,22 @@ struct topic {
 
 struct watches {
     struct ranges idle; /* The groups of watches (topics) whose range has had no change yet. */
-    /* The topics whose range has changed, and whose watches must be served. */
+    /* The topics whose key range has had a change, so that their watches must be served. */
     TAILQ_HEAD(topic_list, topic) topics;
-    /* New watches that start at an existing revision, and have not searched for changes yet. They
-     * are in no topic. */
+    /* New watches that start at an existing revision, and have not searched the history for changes
+     * yet.  They do not belong to any element of `topics` or `idle`. */
     struct op_list submitted;
-    /* Watches that have searched a part of the history without finding a change, and must search
-     * further. They are in no topic. */
+    /* Watches that have searched part of the history without finding a change, and must search
+     * further.  They do not belong to any `struct topic`. */
     struct op_list behind;
     struct op_list ops; /* All pending watches, linked through op->link. */
     uint32_t n;
-    /* Every change before this position has been looked up in `idle`. */
+    /* Every change before this position has already been matched against the key ranges in
+     * `idle`. */
     struct kv_position dispatched;
     uint64_t scan_ms;
-    /* If the node has no leader until this time, the watches with `needs_leader` fail. */
+    /* If the node still has no leader at this time, the watches that have `needs_leader` set
+     * fail. */
     uint64_t cut_off_ms;
     /* The value of statemachine_auth_version when the permissions of all watches were last
      * checked. */
@@ -208,16 +213,18 @@ static bool has_undispatched(const struct node *node)
 
 /* ---- reading the changes for each watch */
 
-/* Whether a watch with `no_wait` has seen all changes, and so must complete. It must get as far as
- * the revision that reads of keys show, even if that entry is still being applied. */
+/* Returns true if the watch has `no_wait` set and has seen all changes, so it must complete.  The
+ * watch must reach the latest revision that reads can see, even if the log entry of that revision
+ * is still being applied. */
 static bool is_at_end(const struct node *node, const struct watch_cursor *cursor)
 {
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
-/* Whether a watch with a key pattern has passed its deadline or was cancelled. The periodic check
- * skips watches whose range has new changes. If keys that do not match the pattern keep changing,
- * that check would never end this watch. */
+/* Returns true if a watch with a key pattern has passed its deadline or was cancelled.  The
+ * periodic check (watches_scan) normally ends such watches, but it skips a watch whose range has
+ * new changes.  So it would never end a watch whose range keeps changing only in keys that do not
+ * match the pattern. */
 static bool is_overdue(struct node *node, const struct op *op)
 {
     return op->watch.cursor->match.size > 0 &&
@@ -275,11 +282,12 @@ void watches_run(struct node *node)
     struct watches *all = node->watches;
     struct op *op;
     if (statemachine_readable(node->sm) > statemachine_applied(node->sm))
-        /* Reads of keys already show an entry that is still deleting keys. Wait until that entry
-         * has produced all of its changes. */
+        /* A partly applied entry is still deleting keys, although reads already treat those keys as
+         * deleted.  Watches must wait until the entry has produced all of its changes. */
         return;
-    /* A quarter of the processor time is for looking up new changes, and another quarter is kept
-     * for the watches that search a long history. */
+    /* node->work is this function's budget of processor time.  One quarter goes to finding the new
+     * changes for the watches.  Another quarter is reserved for watches that search a long
+     * history. */
     uint64_t quarter = node->work / 4;
     uint64_t work = quarter;
     statemachine_begin_batch(node->sm);
@@ -290,8 +298,8 @@ void watches_run(struct node *node)
      * watches that search a long history. */
     while (node->work > quarter && (op = next_ready(all)) != NULL)
         take_turn(node, op, WORK_FIRST_TURN);
-    /* The watches in `behind` always get a quarter of the budget, even if a large revision has made
-     * the loop above overspend. */
+    /* The watches in `behind`, which search a long history, always get a quarter of the processor
+     * budget (`node->work`), even if the loop above overspent on a revision with many changes. */
     node->work = max_u64(node->work, quarter);
     uint64_t unused = node->work - quarter;
     while (node->work > unused && (op = TAILQ_FIRST(&all->behind)) != NULL)
@@ -345,9 +353,9 @@ static bool has_changes(const struct op *op)
     return topic != NULL && topic->has_changes;
 }
 
-/* Completes a watch without any changes. If the watch was waiting in the index, no change so far
- * was in its range. So its cursor moves past those changes, and the next request need not search
- * them. */
+/* Completes a watch request that has no changes to deliver.  If the watch was still waiting for a
+ * change in its range, none of the changes so far concerns it.  So its cursor skips them, and the
+ * client's next request need not search them. */
 static void expire(struct node *node, struct op *op, enum err err)
 {
     if (op->watch.topic != NULL && !has_changes(op))
@@ -359,8 +367,9 @@ static void expire(struct node *node, struct op *op, enum err err)
 static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool reauthorize)
 {
     bool cancelled = atomic_load_explicit(&op->cancelled, memory_order_relaxed);
-    /* A root token can become invalid without a change of the state's auth_version, because it is
-     * not stored in the state. So watches with a root token are checked every time. */
+    /* The root token is not stored in the replicated state, so it can become invalid without a
+     * change in statemachine_auth_version.  A watch that uses the root token is therefore checked
+     * every time. */
     bool needs_check = reauthorize || op->credential.kind == CREDENTIAL_ROOT;
     enum err err = needs_check ? access_check(node, op) : OK;
     if (err != OK)
@@ -369,8 +378,8 @@ static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool 
         expire(node, op, ERR_SHUTTING_DOWN);
     else if (op->watch.cursor->needs_leader && op->watch.topic != NULL && !has_changes(op) &&
              now_ms >= node->watches->cut_off_ms)
-        /* This node seems to be cut off from the cluster. Unless the watch fails, its client keeps
-         * getting heartbeats here, and never tries another node. */
+        /* This node seems to be cut off from the cluster, so fail the watch.  Otherwise the client
+         * would keep getting heartbeats from this node, and never try another. */
         expire(node, op, ERR_NO_LEADER);
     else if ((now_ms >= op->deadline_ms || cancelled) && !has_changes(op))
         expire(node, op, OK);
@@ -384,8 +393,9 @@ void watches_scan(struct node *node, uint64_t now_ms)
     struct op *op, *next;
     if (now_ms < all->scan_ms && !reauthorize && !node->modes.stopping)
         return;
-    /* Postpone `cut_off_ms` while there is a leader. Also restart the wait if this check has not
-     * run for a long time, because the leader may have been lost only a moment ago. */
+    /* Watches that need a leader fail at `cut_off_ms`, so keep postponing that time while there is
+     * a leader.  Also postpone it if this function has not run for a long time, because the leader
+     * may have been lost only a moment ago. */
     uint64_t patience_ms = CUT_OFF_RETRIES * node_retry_ms(node);
     if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->scan_ms + patience_ms)
         all->cut_off_ms = now_ms + patience_ms;

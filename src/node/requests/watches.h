@@ -1,12 +1,13 @@
 /* watches.h - serves clients that wait for changes to a key or to a range of keys (OP_WATCH).
  *
  * A watch that has seen all changes waits in an index of ranges, and costs nothing until a key in
- * its range changes. A watch that starts in the past searches the history from its position, with a
- * limited amount of processor time in each iteration of the event loop.
+ * its range changes.  A watch that starts in the past must first search the history.  That search
+ * gets a limited amount of processor time in each iteration of the event loop.
  *
- * Example: at revision 7, three watches on [a,b) share one entry of the index. Revision 8 sets the
- * key "ab", which moves that entry from the index to a list of ready entries. watches_run then
- * completes each of the three watches with that change, and leaves their cursors at revision 9. */
+ * Example: at revision 7, three watches on [a,b) share one entry of the index.  Revision 8 sets the
+ * key "ab", so the entry moves from the index to a list of ready entries.  watches_run then
+ * completes each of the three watches with the change to "ab", and leaves their cursors at revision
+ * 9. */
 #ifndef NODE_REQUESTS_WATCHES_H
 #define NODE_REQUESTS_WATCHES_H
 
@@ -27,7 +28,8 @@ void watches_on_snapshot(struct node *node);
  * allows. */
 void watches_run(struct node *node);
 /* Ends the watches that have passed their deadline, were cancelled, or have lost their permission.
- * This check limits its own rate. Passing UINT64_MAX for `now_ms` ends all watches. */
+ * It may be called often, because it returns at once if no scan is due.  Passing UINT64_MAX for
+ * `now_ms` ends all watches. */
 void watches_scan(struct node *node, uint64_t now_ms);
 /* Makes watches_scan run its next check within milliseconds, so that cancelled watches end soon. */
 void watches_scan_soon(struct node *node);

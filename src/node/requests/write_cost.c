@@ -1,8 +1,9 @@
-/* write_cost.c - computes the pause that the leader makes between two expensive writes.
+/* write_cost.c - computes how long the leader pauses between two writes that are expensive to
+ * apply.
  *
- * The basic pause is three times as long as the last expensive write took from proposal to answer.
- * While ordinary writes keep arriving, the pause is extended to up to 30 times the time that
- * applying the expensive write took. */
+ * The basic pause is three times as long as the last expensive write took from its proposal to its
+ * answer.  While ordinary writes keep arriving, the pause is extended.  It can then last up to 30
+ * times as long as it took to apply the expensive write. */
 #include "write_cost.h"
 
 #include <holdfast/arithmetic.h>
@@ -10,11 +11,11 @@
 enum {
     PAUSE_FACTOR = 3,
     BUSY_PAUSE_FACTOR = 30,
-    /* The extension of a pause ends once the next expensive write has waited this long, which is
-     * well below a request's default timeout. */
+    /* Ordinary writes extend the pause between two expensive writes, but only until the next
+     * expensive write has waited this long.  This is well below a request's default timeout. */
     BUSY_WAIT_US_MAX = 1000 * 1000,
-    /* The basic pause is at most this long, so that the next expensive write is proposed before its
-     * request times out. */
+    /* The pause between two expensive writes is at most this long, not counting any extension.  The
+     * limit lets the next expensive write be proposed before its request times out. */
     PAUSE_US_MAX = 3 * 1000 * 1000,
 };
 

@@ -10,8 +10,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The pause after an expensive write. Ordinary writes extend the pause, but no request waits for
- * the extension for more than a second. Initialise this struct with zeros. */
+/* The pause that the leader makes between two expensive writes (enum write_cost).  Ordinary writes
+ * that arrive meanwhile extend the pause, but the extension delays no request by more than a
+ * second.  Initialise this struct with zeros. */
 struct cost_pause {
     uint64_t ended_us;    /* When the last expensive write ended, and the pause began. */
     uint64_t base_us;     /* The length of the pause if no ordinary writes arrive. */
@@ -19,7 +20,8 @@ struct cost_pause {
     uint64_t ordinary_us; /* When ordinary writes were last proposed. The caller sets this field. */
 };
 
-/* Begins the pause. Call this when an expensive write has been applied and answered. */
+/* Begins the pause that must follow each expensive write.  Call this when the write has been
+ * applied and answered. */
 void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t committed_us,
                       uint64_t now_us);
 /* Returns true if the next expensive write may be proposed now. `submitted_us` is the time at which

@@ -8,10 +8,10 @@
  *   3. `propose` passes the batch to the Raft core, and notes each write's index and term.
  *   4. The write completes when the entry at its index is applied.
  *
- * If that entry has the write's term, the write was applied. Otherwise it never will be, and it is
- * retried until its deadline. Before the entry is applied, the write's outcome is unknown. A
- * timeout must say so, and must not report a failure (known bug B48 in
- * docs/internals/TESTING.md). */
+ * If the applied entry has the term that was noted in step 3, the write has taken effect.
+ * Otherwise another leader's entry has replaced it, and the write is retried until its deadline.
+ * Until step 4, the outcome of a proposed write is unknown.  A timeout must therefore report an
+ * unknown outcome, not a failure (pitfall B48 in docs/internals/TESTING.md). */
 #include "writes.h"
 
 #include "../health/serving.h"
@@ -45,22 +45,22 @@
 #include <holdfast/statemachine_charges.h>
 
 enum {
-    /* Up to this size, the duration of a commit hardly grows with the batch. So only a smaller
-     * batch waits for more writes. */
+    /* Only a batch below this size waits for more writes.  Up to this size, a larger batch takes
+     * hardly any longer to commit. */
     SMALL_BATCH_BYTES = 128 * 1024,
-    /* The processor time for checking one waiting write, in the units of node->work. The check may
-     * read from the state. */
+    /* The estimated processor time to decide whether one waiting write can be admitted, in units of
+     * about 50 ns.  The decision may have to read from the state. */
     WORK_ADMISSION = 1024,
 };
 
 /* The queues for writes that are neither proposed nor forwarded yet:
  *
- *     GATHERING      ordinary writes that are ready for the leader's next batch
- *     NO_SPACE       writes that wait until a majority has disk space for them
- *     NOT_ADMITTED   writes that the leader must still check, or that a follower must forward
- *     KEEPALIVES     keepalives, which the leader answers without the log (leases.c)
+ *   GATHERING      ordinary writes that are ready for the leader's next batch
+ *   NO_SPACE       writes that wait until a majority has disk space for them
+ *   NOT_ADMITTED   writes that the leader must still check, or that a follower must forward
+ *   KEEPALIVES     lease keepalives, which the leader answers without a log entry (leases.c)
  *
- * Expensive writes that are ready have their own queues, in `expensive`. */
+ * Writes that are expensive to apply wait in writes.expensive instead of GATHERING. */
 enum { GATHERING, NO_SPACE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
 struct writes {
@@ -75,8 +75,8 @@ struct writes {
     /* There is one element for each class of expensive writes (enum write_cost). */
     struct {
         struct fair_queue queue;
-        /* Limits the bytes in `queue`. Expensive writes leave the queue slowly, and would otherwise
-         * use up the node's limit for all writes. */
+        /* Limits the bytes in `queue`.  Expensive writes leave the queue slowly, so without their
+         * own limit they could use up the limit that all writes share. */
         struct budget budget;
         raft_index index; /* The log index of the last write that was proposed from `queue`. */
         uint64_t proposed_us;
@@ -85,9 +85,11 @@ struct writes {
     /* The writes that this node has proposed, in this term or an earlier one, sorted by index. */
     struct op_list proposed;
     struct op_list forwarded; /* The writes that were sent to a leader, and are not answered yet. */
-    /* At this time, writes that were forwarded to a previous leader end with an unknown outcome. */
+    /* If the leader has changed, the writes in `forwarded` that went to a previous leader are given
+     * up at this time.  Their outcome is then unknown. */
     uint64_t give_up_ms;
-    /* The leader has said that it is shutting down, so no write is forwarded before this time. */
+    /* No write is forwarded before this time.  It is set when the leader replies that it is
+     * shutting down. */
     uint64_t hold_ms;
 };
 
@@ -104,8 +106,8 @@ void writes_start(struct node *node)
     TAILQ_INIT(&w->forwarded);
 }
 
-/* Returns the size with which an expensive write counts against the limit of its queue. Small
- * writes are rounded up, so that the limit on bytes also limits their number. */
+/* Returns how many bytes an expensive write counts against its queue's limit.  Small writes are
+ * rounded up, so that the byte limit also limits the number of queued writes. */
 static uint32_t budgeted_bytes(const struct op *op)
 {
     /* Cap the size, so that even the largest command is accepted into an empty queue. */
@@ -128,9 +130,9 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
     node->n_writes--;
     node->writes_bytes -= op->write.command->size;
     release_charge(node, op);
-    /* This write was sent again after a change of leader, and the old leader may have applied the
-     * first copy. Only the state machine can tell, by the idempotency key. If it has not looked up
-     * that key, the outcome is unknown. */
+    /* If this write was sent again after a change of leader (`resent`), the old leader may have
+     * applied the first copy.  Only the state machine can tell, by looking up the idempotency key.
+     * If the write ended before that lookup, its outcome is unknown. */
     if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
         op->write.result = NULL;
         err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
@@ -171,8 +173,8 @@ static enum err check(const struct node *node, const struct op *op)
         return ERR_TOO_LARGE;
     bool at_limit =
         node->n_writes >= PROPOSALS_MAX || node->writes_bytes >= memory_budget(PROPOSALS_BYTES_MAX);
-    /* COMMAND_LIMITS raises the limit on disk usage, and all queued writes may be waiting for that.
-     * So it is accepted even if the queues are full. */
+    /* Accept this node's own COMMAND_LIMITS even if the write queues are full.  That command raises
+     * the limit on disk usage, and all the queued writes may be waiting for the higher limit. */
     if (at_limit && !is_own_limits_command(op))
         return ERR_OVERLOADED;
     return op->write.local_only && node->role != RAFT_LEADER ? ERR_NO_LEADER : OK;
@@ -198,9 +200,9 @@ static void enqueue(struct node *node, struct op *op)
 }
 
 /* Checks a write on the leader, and queues it for a batch if a majority has disk space for it.
- * Every write passes here before it is proposed, even one that has arrived under another leader. A
- * new write queues behind those that already wait for space, unless it needs no space, like a
- * delete. */
+ * Every write passes through here before it is proposed, even if it arrived while another node was
+ * the leader.  If other writes are already waiting for space, a new write waits behind them, unless
+ * it needs no space (a delete, for example). */
 static void admit(struct node *node, struct op *op, bool has_waited)
 {
     static struct kv_op steps[PROGRAM_OPS_MAX];
@@ -216,16 +218,17 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         return;
     }
     bool permitted = statemachine_permits(node->sm, &command);
-    /* For fairness, all writes with the same token count as one client's, whichever node has
-     * forwarded them. */
+    /* When the leader shares its capacity fairly among clients, all writes with the same token
+     * (`command.as`) count as one client, whichever node has forwarded them. */
     if (command.as != 0)
         op->client = command.as;
     if (permitted && op->write.charge == 0)
         op->write.charge = statemachine_expected_charge(node->sm, &command);
     op->write.is_revert = command.n > 0 && command.ops[0].type == KV_REVERT;
-    /* Most writes are first tried as ordinary ones, which may read only a little. That limit does
-     * not restrain a revert, whose reads are not counted, or a long transaction, whose allowance
-     * grows with its length. So these count as expensive from the start. */
+    /* A write is normally first tried with a small limit on how much it may read, and counts as
+     * expensive only if it exceeds that limit.  The limit would not catch a revert, whose reads are
+     * not counted, or a long transaction, whose limit grows with its length.  So mark these two as
+     * expensive from the start. */
     if (op->write.is_revert || command.n > BATCH_OPS_ORDINARY + 1)
         op->write.cost = EXPENSIVE_READS;
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
@@ -235,8 +238,9 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         TAILQ_INSERT_TAIL(&w->queues[NO_SPACE], op, link);
 }
 
-/* Moves an admitted write back to the queue of writes that wait for disk space, because it has
- * turned out not to fit. If no space can be found, the write fails with `refusal`. */
+/* Moves a write back to the queue of writes that wait for disk space.  The write was accepted
+ * earlier, but has turned out not to fit.  If no space can be found, it fails with the error
+ * `refusal`. */
 static void wait_for_space(struct node *node, struct op *op, uint64_t needed_bytes,
                            enum err refusal)
 {
@@ -247,14 +251,15 @@ static void wait_for_space(struct node *node, struct op *op, uint64_t needed_byt
     node_wake(node);
 }
 
-/* A keepalive travels to the leader like a write, but must never enter the log. */
+/* Returns true if `op` renews a lease.  Such a keepalive is forwarded to the leader like a write,
+ * but must never enter the log. */
 static bool is_keepalive(const struct op *op)
 {
     return command_has_type(blob_slice(op->write.command), COMMAND_KEEP_LEASE);
 }
 
-/* Queues the write for the next call of writes_run, which forwards it on a follower, or checks it
- * again on the leader. */
+/* Queues the write for the next call of writes_run.  A follower then forwards the write, and a
+ * leader checks it again. */
 static void defer(struct node *node, struct op *op)
 {
     struct op_list *queue = &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
@@ -321,8 +326,9 @@ static uint32_t take_batch(struct op_list *from, uint32_t max, struct op_list *b
     return n;
 }
 
-/* Inserts the write into a list that is sorted by log index. It usually goes last. But a write from
- * an earlier term may have a higher index, if its entry was erased from the log. */
+/* Inserts the write `op` into `list`, which is sorted by log index.  `op` usually belongs at the
+ * end.  But the list may hold a write from an earlier term whose entry was erased from the log, and
+ * that write may have a higher index. */
 static void insert_proposed(struct op_list *list, struct op *op)
 {
     struct op *before = TAILQ_LAST(list, op_list);
@@ -350,8 +356,8 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         /* Put the batch back at the front of its queue, for a later iteration. */
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
-        /* The log's file has less space than when the first write was admitted. If that write no
-         * longer qualifies, it must wait for space again. */
+        /* The free space for the log has shrunk since these writes were admitted.  If the first
+         * write would no longer be admitted, it must wait for space again. */
         if (!fits && !charge_limit_admits(node, TAILQ_FIRST(from), 0))
             wait_for_space(node, op_list_pop(from), 0, ERR_NO_SPACE);
         return;
@@ -429,8 +435,9 @@ static bool expensive_is_due(const struct node *node, enum write_cost cost)
     const struct op *next = fair_queue_peek(&w->expensive[cost].queue);
     if (next == NULL)
         return false;
-    /* Wait until the last expensive write of either class is applied. Otherwise the time of that
-     * write would count towards this one, and lengthen the pause that follows. */
+    /* Wait until all earlier expensive writes, of any cost class, are applied.  Each expensive
+     * write is followed by a pause that depends on how long it took.  An unfinished earlier write
+     * would add to the time measured for this write, and so lengthen its pause. */
     for (int i = 0; i < NOT_EXPENSIVE; i++)
         if (statemachine_applied(node->sm) < w->expensive[i].index)
             return false;
@@ -514,8 +521,9 @@ static void run_as_leader(struct node *node)
         admit(node, op_list_pop(waiting), false);
     admit_as_space_allows(node);
     if (node->modes.stopping) {
-        /* A leader that is shutting down no longer raises the limit on disk usage, so writes would
-         * wait for space in vain. Expensive writes would delay the transfer of leadership. */
+        /* A leader that is shutting down no longer raises the limit on disk usage, so refuse the
+         * writes that wait for space.  Also refuse the writes that are expensive to apply, because
+         * they would delay the transfer of leadership. */
         refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);
         refuse_expensive(node, ERR_SHUTTING_DOWN);
     } else {
@@ -551,8 +559,8 @@ void writes_run(struct node *node)
      * next leader will get them. */
     if (leader == NULL || leader->silent || node_now(node) < w->hold_ms)
         return;
-    /* The leader ignores a node that is being removed. This node will soon learn of its removal,
-     * and then refuse the writes. */
+    /* If this node is being removed, the leader ignores its messages, so do not forward the writes.
+     * This node will fail them once it learns that it has been removed. */
     if (configs_is_leaving(node))
         return;
     struct op_list batch = TAILQ_HEAD_INITIALIZER(batch);
@@ -574,8 +582,9 @@ bool writes_are_proposed(const struct node *node)
 
 /* ---- completing writes */
 
-/* Retries a write that was certainly not applied. That happens in a later iteration, so that two
- * nodes that disagree about the leader do not bounce the write back and forth. */
+/* Retries a write that was certainly not applied.  The retry waits for a later iteration of the
+ * event loop.  Otherwise two nodes that disagree about the leader would bounce the write back and
+ * forth. */
 static void retry(struct node *node, struct op *op)
 {
     if (refusal_of(node, op) != OK || op->write.local_only)
@@ -586,16 +595,16 @@ static void retry(struct node *node, struct op *op)
 
 static void complete_applied(struct node *node, struct op *op, const struct command_result *result)
 {
-    /* This node's data may differ from the other members', so they may have got a different result
-     * for this write. */
+    /* If this node's data has diverged, the other members may have got a different result for this
+     * write.  So report the outcome as unknown. */
     if (node_is_diverged(node)) {
         done(node, op, ERR_STATE_DIFFERS, OUTCOME_UNKNOWN);
         return;
     }
     if (result->err == ERR_OVERLOADED)
         op->write.cost = result->cost;
-    /* The entry has changed nothing, because it needed more processor time or more disk space than
-     * it was allowed. The write is proposed again, as an expensive write or with more space. */
+    /* The log entry had no effect, because it needed more processor time or more disk space than it
+     * was allowed.  Propose the write again with a larger allowance. */
     if (result->err == ERR_OVERLOADED || result->needed_bytes > 0) {
         if (result->term != node->term)
             retry(node, op);
@@ -705,11 +714,12 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     done(node, op, err, outcome);
 }
 
-/* Whether a queued write must be dropped after a change of leader. That is so if the write was
- * meant for one term only, or if a follower has forwarded it with an idempotency key.
+/* Returns true if a queued write must be dropped after a change of leader.  That is so if the write
+ * was meant for an earlier term only, or if a follower has forwarded it with an idempotency key.
  *
- * That follower sends the write again to the new leader. Once the client has the answer, it may
- * release the key. If this copy entered the log after that, the write would be applied twice. */
+ * In the second case, the follower sends the write again to the new leader.  Once the client has
+ * the answer, it may let the cluster forget the idempotency key.  If the copy that is queued here
+ * entered the log after that, the write would be applied twice. */
 static bool is_outdated(const struct node *node, const struct op *op)
 {
     return (op->write.only_term != 0 && op->write.only_term != node->term) ||
@@ -759,9 +769,9 @@ void writes_new_leader(struct node *node)
 
 /* ---- timeouts */
 
-/* Fails the writes in `list` whose deadline has passed. Pass OUTCOME_NOT_APPLIED for writes that
- * were neither proposed nor forwarded, which may also be cancelled. Pass OUTCOME_UNKNOWN for the
- * others. */
+/* Fails the writes in `list` whose deadline has passed.  `outcome` must be OUTCOME_UNKNOWN if the
+ * writes were already proposed or forwarded, and OUTCOME_NOT_APPLIED otherwise.  With
+ * OUTCOME_NOT_APPLIED, cancelled writes are failed too. */
 static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enum outcome outcome)
 {
     struct op_list over;
@@ -771,8 +781,9 @@ static void expire(struct node *node, struct op_list *list, uint64_t now_ms, enu
     else if (outcome == OUTCOME_NOT_APPLIED && node->leader == 0)
         err = ERR_NO_LEADER;
     else if (outcome == OUTCOME_NOT_APPLIED && list != &node->writes->queues[NO_SPACE])
-        /* The write never got its turn, which means overload. A write in NO_SPACE has waited for
-         * the members' disks instead, and gets ERR_TIMEOUT. */
+        /* The write timed out in a queue, which means that the node is overloaded.  The queue
+         * NO_SPACE is excluded, because its writes were waiting for disk space.  They get
+         * ERR_TIMEOUT. */
         err = ERR_OVERLOADED;
     op_list_expire(list, now_ms, outcome == OUTCOME_NOT_APPLIED, &over);
     for (struct op *op; (op = op_list_pop(&over)) != NULL;)

@@ -37,24 +37,28 @@ void writes_submit_own(struct node *node, struct blob *command, uint64_t deadlin
 /* The leader proposes the next batch of writes, if one is due. A follower forwards its queued
  * writes to the leader. */
 void writes_run(struct node *node);
-/* Removes and returns the oldest queued keepalive, or returns NULL if there is none. The leader
- * answers keepalives without the log (leases.h). */
+/* Removes and returns the oldest queued request to renew a lease, or returns NULL if there is none.
+ * The leader answers these requests without writing a log entry (leases.h). */
 struct op *writes_take_keepalive(struct node *node);
-/* Returns when the leader must stop waiting for more writes and propose its batch, or UINT64_MAX if
- * it is not waiting. */
+/* Returns the time at which the leader must stop waiting for more writes and propose its batch.
+ * Returns UINT64_MAX if the leader is not waiting. */
 uint64_t writes_deadline(const struct node *node);
-/* Returns true if no ordinary write is waiting to be checked or proposed. */
+/* Returns true if no write is waiting to be checked or to join the leader's next batch.  Expensive
+ * writes that have passed the check, keepalives, and writes that wait for disk space do not
+ * count. */
 bool writes_are_proposed(const struct node *node);
 /* Fails the writes whose deadline has passed at `now_ms`. UINT64_MAX fails all writes. */
 void writes_expire(struct node *node, uint64_t now_ms);
-/* Fails all writes that are neither proposed nor forwarded yet with the error `err`. */
+/* Fails every write that has not been proposed or forwarded yet.  `err` is the error that they
+ * get. */
 void writes_refuse_all(struct node *node, enum err err);
 
 /* Call for each applied entry. Completes the write that this node has proposed at that index. */
 void writes_applied(struct node *node, const struct record *record,
                     const struct command_result *result);
-/* Call when a snapshot has replaced all entries up to `index`. The writes that were proposed there
- * end with an unknown outcome, because a snapshot has no results. */
+/* Call when a snapshot has replaced all entries up to `index`.  The pending writes that this node
+ * has proposed in those entries end with an unknown outcome, because a snapshot does not contain
+ * their results. */
 void writes_on_snapshot(struct node *node, raft_index index);
 /* Call when node->durable has advanced. Records for the statistics how long the proposed writes
  * took to reach this node's disk. */

@@ -35,15 +35,15 @@
 #include <stdio.h>
 
 enum {
-    /* Log entries that a follower still needs are kept for this long. A follower that lags after
-     * that gets a snapshot. */
+    /* Before it drops log entries, a defragmentation waits up to this long for followers that still
+     * need them.  A follower that is still behind after that gets a snapshot. */
     FOLLOWER_WAIT_MS = 5000,
-    /* A defragmentation fails if a lack of disk space has kept the state from being flushed for
-     * this long. */
+    /* A defragmentation fails if the state cannot be flushed for this long because the disk is
+     * full. */
     STALL_MS = 30 * 1000,
-    /* The log takes no writes while it is copied, so it must be short. If more than FEW_ENTRIES
-     * have arrived meanwhile, the state is flushed and the log is shortened again, at most
-     * ROUNDS_MAX times in all. */
+    /* Writes to the log are blocked while it is copied, so the state is first flushed and the log
+     * shortened.  If more than FEW_ENTRIES new entries arrive during those two steps, they are
+     * repeated, for at most ROUNDS_MAX rounds in all. */
     FEW_ENTRIES = 1000,
     ROUNDS_MAX = 3,
 };
@@ -52,16 +52,18 @@ static const char INSTALL_ROW[] = "install";
 
 enum phase {
     IDLE,
-    /* Waits until the compacted versions are deleted and the state is flushed. */
+    /* Waits until the old versions of keys that compaction has dropped are deleted, and the state
+     * is flushed to its file. */
     FLUSHING,
     /* Waits until the log has dropped the entries that the flushed state covers. */
     DROPPING,
     REWRITING_LOG,
-    /* Waits for a flush of the state that is still under way. From this phase on,
+    /* Waits until any running flush of the state has finished.  From this phase on,
      * node->modes.rewriting prevents new flushes. */
     PAUSING,
     REWRITING_STATE,
-    /* The log records that the state's copy is to be installed, in case of a crash. */
+    /* Waits until the log store has saved INSTALL_ROW.  After a crash, that row tells the node to
+     * install the rewritten copy of the state. */
     SAVING,
     INSTALLING,
 };
@@ -72,15 +74,17 @@ struct defrag {
      * the next one. */
     struct op_list running, waiting;
     struct defrag_op sizes;
-    /* The state must be flushed up to this entry, and the log must drop the entries up to it. */
+    /* Before the files are copied, the state must be flushed up to this log index, and the log must
+     * drop its entries up to this index. */
     raft_index index;
-    /* The old versions that a compaction at this revision has dropped must be deleted before the
-     * state is copied. */
+    /* The state is not copied until the old key versions that were compacted up to this revision
+     * have been deleted from it. */
     uint64_t compacted;
     unsigned round;
     uint64_t begun_ms, dropping_ms, copying_ms;
-    /* `writes` counts the node's flushes of the state and compactions of the log. It last changed
-     * at `progress_ms`, which shows whether the preparation is stuck. */
+    /* `writes` counts the node's state flushes and log compactions, and `progress_ms` is when that
+     * count last changed.  They reveal a defragmentation that is stuck before it can copy the
+     * files. */
     uint64_t writes, progress_ms;
     struct snapshot_job job;
 };
@@ -271,8 +275,9 @@ static bool gives_up(struct node *node, uint64_t now_ms)
     if (writes != defrag->writes)
         defrag->progress_ms = now_ms;
     defrag->writes = writes;
-    /* A snapshot from the leader will replace the state. The requests wait for another
-     * defragmentation after that. */
+    /* If this node is fetching a snapshot, that snapshot will replace the state that is being
+     * defragmented.  So put the running requests back in the queue, for a new defragmentation
+     * afterwards. */
     if (!fetch_is_idle(node))
         TAILQ_CONCAT(&defrag->waiting, &defrag->running, link);
     if (node->modes.stopping || TAILQ_EMPTY(&defrag->running))

@@ -12,14 +12,15 @@
 
 void defrag_start(struct node *node);
 void defrag_fini(struct node *node); /* Fails all pending requests with ERR_SHUTTING_DOWN. */
-/* Takes an OP_DEFRAG. If a defragmentation or the fetch of a snapshot is running, the request waits
- * for its end, and then starts a new defragmentation. */
+/* Takes an OP_DEFRAG.  If a defragmentation or a snapshot fetch is already running, the request
+ * waits for that to finish, and then starts a new defragmentation. */
 void defrag_submit(struct node *node, struct op *op);
 void defrag_run(struct node *node);
 /* Call when the snapshot store has finished the SNAPSHOT_REWRITE job, which copies the state. */
 void defrag_job_done(struct node *node, const struct snapshot_job *job);
-/* Call for each finished write of the log. If that write has recorded the pending installation of
- * the state's copy, the installation begins. */
+/* Call for each finished write to the log.  Before the defragmented copy of the state is installed,
+ * the node records that intent in the log store (INSTALL_ROW).  If `job` is that write, this
+ * function begins the installation. */
 void defrag_saved(struct node *node, const struct log_job *job);
 bool defrag_is_running(const struct node *node);
 /* Describes the progress of the defragmentation in `out`. Returns false if none is running. */

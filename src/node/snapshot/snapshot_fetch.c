@@ -1,27 +1,29 @@
 /* snapshot_fetch.c - fetches a snapshot of the leader's state, for a follower whose next entries
  * are no longer in the leader's log.
  *
- * The follower asks the leader to open a snapshot, and requests it chunk by chunk. The snapshot
- * store writes the chunks and verifies the whole. Only one fetch runs at a time. After any failure
- * the fetch restarts a little later, and keeps the chunks that it already has of the same snapshot
- * (known bugs B54 and B55 in docs/internals/TESTING.md).
+ * The follower asks the leader to open a snapshot, and requests it chunk by chunk.  The snapshot
+ * store writes the chunks and verifies the complete snapshot.  Only one fetch runs at a time.
+ * After any failure, the fetch restarts a little later.  If the snapshot is still the same, the
+ * chunks received so far are kept (pitfalls B54 and B55 in docs/internals/TESTING.md).
  *
- * The installation has this order, so that a crash at any point is harmless:
+ * The snapshot is installed in this order, so that a crash at any point is harmless:
  *
  *   1. The Raft core accepts the snapshot.  From now on nothing is applied or flushed
  *      (node->modes.installing), because the snapshot already contains the next entries.
  *   2. One write of the log erases the entries that the snapshot covers, and records that the
  *      snapshot is to be installed.
- *   3. When that write is on disk, the state store swaps the files.  Until then, reads use the old
- *      state.  An old state with data that the snapshot may lack is kept in a separate folder.
+ *   3. When that write is on disk, the state store swaps the files.  Until then, reads use the
+ *      old state.  If the old state may have data that the snapshot lacks, it is kept in a
+ *      separate folder.
  *   4. The state machine is opened again.
  *
- * A node that has lost its state (health/repair.c) follows no leader, and asks its peers in turn.
+ * A node that has lost its state (health/repair.c) follows no leader, so it asks each of its peers
+ * in turn for a snapshot.
  *
- * A node acknowledges an entry only while its state and its log together hold all entries up to
- * that one. So every copy that a majority counts is enough to rebuild the data. For that reason a
- * follower without space for the snapshot stays behind, even if no delete can be committed without
- * it. */
+ * Every node that counts towards a majority must be able to rebuild the data.  So a node
+ * acknowledges an entry only while its state and its log together hold all entries up to that one.
+ * A follower that has no space for the snapshot therefore stays behind, even if the cluster needs
+ * its acknowledgement to commit the deletes that would free space. */
 #include "snapshot_fetch.h"
 
 #include "../health/member_health.h"
@@ -55,18 +57,19 @@ enum {
     /* The size of each requested chunk, unless the configuration sets another. */
     CHUNK_BYTES = 256 * 1024,
     CHUNKS_AHEAD = 8, /* At most this many chunks are requested but not yet stored. */
-    /* The next five durations are multiples of the election timeout (see the function
-     * `timeouts`). */
-    /* An unanswered request to the sender is repeated after this many timeouts. */
+    /* The five constants that end in _TIMEOUTS count election timeouts.  The function `timeouts`
+     * converts them to milliseconds. */
+    /* An unanswered request to the snapshot's sender is repeated after this many election
+     * timeouts. */
     RETRY_TIMEOUTS = 4,
     LOST_TIMEOUTS = 10, /* The fetch restarts after this many timeouts without progress. */
     /* If the sender is no longer the leader, the fetch restarts after this many timeouts without
      * progress. */
     LEFT_TIMEOUTS = 4,
-    /* The snapshot counts as no longer needed if the leader has not said otherwise for this many
-     * timeouts. */
+    /* The node assumes that it no longer needs a snapshot if the leader has not told it to fetch
+     * one for this many election timeouts. */
     UNWANTED_TIMEOUTS = 10,
-    /* The exponential backoff after a failure grows to this many timeouts. */
+    /* The exponential backoff after a failure grows to at most this many election timeouts. */
     BACKOFF_MAX_TIMEOUTS = 8,
     BACKOFF_MIN_MS = 50,
     LOG_EVERY_MS = 5000,
@@ -79,8 +82,8 @@ struct fetch {
         BEGINNING, /* The snapshot store checks how much of this snapshot it already has. */
         READING,
         VERIFYING,
-        /* The log records the pending installation, so that a crash leaves either the complete old
-         * state or the complete new one. */
+        /* The node writes to the log that the installation is pending, so that a crash leaves
+         * either the complete old state or the complete new one. */
         SAVING,
         INSTALLING, /* The state store replaces its file by the snapshot. */
     } phase;
@@ -90,16 +93,17 @@ struct fetch {
     uint32_t source_index;
     uint64_t request, file;
     struct snapshot_info info;
-    uint64_t asked_ms;    /* When the last request was sent to the sender. */
+    /* When this node last sent a request to the member that provides the snapshot. */
+    uint64_t asked_ms;
     uint64_t progress_ms; /* When the fetch last made progress. */
-    uint64_t wanted_ms;   /* When fetch_wanted last said that a snapshot is needed. */
+    uint64_t wanted_ms;   /* When the node last found that it needs a snapshot. */
     /* After a failure, the length of the current backoff, and the time at which it ends. */
     uint64_t backoff_ms, next_ms;
     uint64_t begun_ms, logged_ms;
     /* When the phase READING began, and how many bytes were already stored by then. */
     uint64_t reading_ms, resumed_at;
-    /* The sender's record of which term each part of its log has. It shows whether this node has
-     * entries that the snapshot lacks. */
+    /* The sender's history of terms, which gives the term of each part of its log.  This node uses
+     * the history to find out whether it has entries that the snapshot lacks. */
     char terms[TERM_TEXT_MAX];
     /* True if this node's state has data that the snapshot may lack. The installation then keeps
      * the old state in a separate folder. */
@@ -119,8 +123,8 @@ struct fetch {
     } chunks[CHUNKS_AHEAD];
     struct snapshot_job job;
     bool job_in_flight;
-    /* In the phase SAVING, the number of the log write that must reach the disk before the
-     * installation. */
+    /* In the phase SAVING, the sequence number of the log write that records the pending
+     * installation.  The snapshot is installed only after that write is durable. */
     raft_ticket ticket;
 };
 
@@ -129,9 +133,9 @@ void fetch_start(struct node *node)
     node->fetch = memory_new(sizeof *node->fetch);
 }
 
-/* Returns the length of `n` election timeouts in milliseconds. One of them is the commit timeout,
- * which allows for slow disks, because the sender's reads of the snapshot queue behind its
- * writes. */
+/* Returns the length of `n` election timeouts in milliseconds.  For one of the `n`, it uses the
+ * commit timeout, which allows for a slow disk.  The sender needs that time, because its reads of
+ * the snapshot queue behind its own writes. */
 static uint64_t timeouts(const struct node *node, uint32_t n)
 {
     return (n - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
@@ -154,8 +158,9 @@ static bool is_needed_for_majority(const struct node *node)
            others <= configs_voters(configs_current(node)) / 2;
 }
 
-/* Sets node->modes.logs_only if this node is out of disk space, but the other voters are no
- * majority without it. */
+/* Sets `node->modes.logs_only` if this node is out of disk space, but the other voters cannot form
+ * a majority without it.  In that mode the node still accepts log entries, although it cannot apply
+ * them. */
 static void check_need(struct node *node)
 {
     bool is_needed = node_is_out_of_space(node) && is_needed_for_majority(node);
@@ -200,9 +205,10 @@ static raft_id choose_sender(const struct node *node)
                                  : node->leader;
 }
 
-/* Returns the highest index at which a snapshot would not help this node, so the sender must offer
- * a later one. A node without a state needs a snapshot that reaches the start of its own log. A
- * node that lacks the space to apply its log needs a snapshot that replaces the whole log. */
+/* Returns an index such that only a snapshot after that index helps this node.  Normally this is
+ * the applied index.  A node that has lost its state needs a snapshot that covers all entries
+ * before the start of its log.  A node that lacks the space to apply its log needs a snapshot that
+ * replaces the whole log. */
 static raft_index useless_up_to(const struct node *node)
 {
     if (node->modes.stateless)
@@ -244,8 +250,8 @@ void fetch_wanted(struct node *node)
     if (node->snapshots == NULL || node->leader == 0 || node->leader == node->config.identity.id)
         return;
     if (node_is_diverged(node) && configs_copies(configs_current(node)) == 2)
-        /* The data of the only two copies differs, and no majority shows that this node's copy is
-         * the wrong one. A snapshot must not overwrite it. */
+        /* Only two members hold data, and their data differs.  No majority shows that this node's
+         * copy is the wrong one, so a snapshot must not overwrite it. */
         return;
     fetch->wanted_ms = now;
     if (fetch->phase != IDLE || fetch->job_in_flight || now < fetch->next_ms ||
@@ -328,9 +334,9 @@ static void request_chunks(struct node *node)
     }
 }
 
-/* Whether this node may delete its current state to make room for the snapshot. That is safe if the
- * snapshot covers this node's whole log. The sender's state is then on disk with every entry that
- * this node has acknowledged. */
+/* Returns true if this node may delete its current state to make room for the snapshot.  That is
+ * safe if the snapshot reaches beyond the end of this node's log.  Every entry that this node has
+ * acknowledged is then covered by the state on the sender's disk. */
 static bool is_state_dispensable(const struct node *node)
 {
     return !node->modes.stateless && !node->fetch->sets_state_aside &&
@@ -345,15 +351,15 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         return;
     uint64_t now = node_now(node);
     if (frame->snapshot_open_reply.file == 0) {
-        /* The sender has no snapshot yet, and names a delay. fetch_run repeats a request at the
-         * time `asked_ms + late`, so `asked_ms` is backdated to make that happen after the
-         * delay. */
+        /* The sender has no snapshot yet, and asks us to retry after `wait_ms`.  fetch_run repeats
+         * a request at the time `asked_ms + late`, so backdate `asked_ms` to make the retry due
+         * after the wait. */
         uint64_t late = timeouts(node, RETRY_TIMEOUTS);
         uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
         if (frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS)
             fetch->source_index++;
-        /* The timeout for progress begins only after the delay, so that the next request gets all
-         * of that time. */
+        /* Start the progress timeout only after the sender's delay, so that the repeated request
+         * gets the full timeout. */
         fetch->progress_ms = now + wait;
         fetch->asked_ms = now - (late - wait);
         return;
@@ -415,9 +421,10 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
 
 /* ---- jobs that the snapshot store has finished */
 
-/* Offers the verified snapshot to the Raft core, and returns true if it is to be installed. Returns
- * false if this node has meanwhile got those entries from the log. Also returns false if the old
- * state now turns out to need keeping, and the store has not prepared for that. */
+/* Offers the verified snapshot to the Raft core, and returns true if it is to be installed.
+ * Returns false if this node has meanwhile caught up with the snapshot through the log.  Also
+ * returns false if a copy of the old state must be kept (set_aside.h), but the fetch was begun
+ * without preparing for that. */
 static bool core_accepts(struct node *node)
 {
     struct fetch *fetch = node->fetch;
@@ -594,8 +601,9 @@ static uint64_t progress_timeout_ms(const struct node *node)
     return timeouts(node, left ? LEFT_TIMEOUTS : LOST_TIMEOUTS);
 }
 
-/* Returns when a node that has lost its state begins its next fetch, or UINT64_MAX if none is due.
- * Such a node follows no leader, so it must start its fetches by itself. */
+/* Returns the time of the next snapshot fetch on a node that has lost its state, or UINT64_MAX if
+ * no fetch is planned.  Without a state the node follows no leader, so it must start each fetch by
+ * itself. */
 static uint64_t next_attempt_ms(const struct node *node)
 {
     const struct fetch *fetch = node->fetch;
@@ -721,7 +729,7 @@ raft_id fetch_sender(const struct node *node)
 
 void fetch_fini(struct node *node)
 {
-    /* The bytes of a pending job are not freed here, because the snapshot store has released
-     * them. */
+    /* If a job of the snapshot store was still pending, the store has already released the job's
+     * bytes, so do not free them here. */
     clear_chunks(node->fetch);
 }

@@ -1,5 +1,5 @@
-/* snapshot_fetch.h - replaces this node's state by a snapshot from another node. That is needed
- * when the leader's log no longer has this node's next entries, or when this node's state is
+/* snapshot_fetch.h - replaces this node's state with a snapshot from another node.  That is needed
+ * when the leader has already compacted entries that this node lacks, or when this node's state is
  * damaged. */
 #ifndef NODE_SNAPSHOT_SNAPSHOT_FETCH_H
 #define NODE_SNAPSHOT_SNAPSHOT_FETCH_H
@@ -13,9 +13,9 @@
 
 void fetch_start(struct node *node);
 void fetch_fini(struct node *node);
-/* Starts a fetch from the leader, unless one is running. Call this each time that the Raft core
- * asks for a snapshot (RAFT_FETCH), or that the disk has no space to catch up from the log. A fetch
- * that has not found a snapshot yet is abandoned when these calls stop. */
+/* Starts fetching a snapshot from the leader, unless a fetch is running.  Call this whenever the
+ * Raft core asks for a snapshot (RAFT_FETCH), and whenever the disk lacks the space to catch up
+ * from the log.  If the calls stop before a snapshot has been found, the fetch is abandoned. */
 void fetch_wanted(struct node *node);
 void fetch_run(struct node *node);
 uint64_t fetch_deadline(const struct node *node);

@@ -1,13 +1,14 @@
 /* snapshot_send.c - creates snapshots of the state, and sends them in chunks.
  *
- * A snapshot has *receivers*, which are followers and backups. A follower needs a snapshot from
- * which the leader's log continues. A backup needs everything that was applied when it was
- * requested. One snapshot can serve several receivers.
+ * A snapshot is sent to *receivers*: followers, and clients that take a backup.  One snapshot can
+ * serve several receivers.  For a follower, the snapshot must be recent enough that the leader's
+ * log still has all later entries.  For a backup, it must include everything that had been applied
+ * when the backup was requested.
  *
- * Each receiver requests the chunks that it wants next. The snapshot store's thread reads them, so
- * the event loop never waits for the file. Transfers slow down while they delay commits
- * (transfer_pace.h). A transfer is ended if its receiver has been silent for too long, or if it
- * holds disk space that writes need. */
+ * Each receiver requests the chunks that it wants next.  The snapshot store's thread reads the
+ * chunks, so the event loop never waits for the file.  Transfers are throttled if they delay
+ * commits (transfer_pace.h).  A transfer is ended if its receiver has been silent for too long, or
+ * if the snapshot holds disk space that writes need. */
 #include "snapshot_send.h"
 
 #include "../health/serving.h"
@@ -40,8 +41,8 @@
 #include <inttypes.h>
 
 enum {
-    /* Backups hold at most this many snapshots. A further backup shares one of those if it is
-     * recent enough, or else waits for a free slot. */
+    /* All running backups together may hold this many snapshots open.  At the limit, a new backup
+     * shares an open snapshot if that snapshot is recent enough, or else waits for a free slot. */
     BACKUP_FILES_MAX = 8,
     /* This many followers can fetch at a time. Further followers are asked to retry later. */
     FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUP_FILES_MAX,
@@ -52,13 +53,13 @@ enum {
      * the follower must repeat them. */
     FOLLOWER_CHUNKS_MAX = 16,
     CHUNKS_MAX = FOLLOWERS_MAX * FOLLOWER_CHUNKS_MAX + 2 * BACKUPS_MAX,
-    /* After a pause, --snapshot-rate allows a burst of as many bytes as that rate permits in this
-     * time. */
+    /* After a pause, a transfer may send this much time's worth of --snapshot-rate in one burst. */
     BURST_US = 125 * 1000,
-    /* A follower that has requested nothing for this many election timeouts counts as gone. */
+    /* A snapshot transfer treats its follower as gone if the follower has requested nothing for
+     * this many election timeouts. */
     IDLE_TIMEOUTS = 20,
-    /* A backup whose client has read nothing for this long is *stalled*. It is ended if another
-     * backup needs its slot, or if writes need its disk space. */
+    /* A backup whose client has read nothing for this long counts as stalled.  A stalled backup is
+     * ended if another backup needs its slot, or if writes need its disk space. */
     STALL_MS = 30 * 1000,
     /* A backup whose client has read nothing for this long is ended, even if nothing else needs its
      * resources. */
@@ -66,7 +67,8 @@ enum {
     /* After creating a snapshot for a follower, the node waits this many times as long as the
      * creation took, before it creates another for the same follower. */
     CREATE_PAUSE = 3,
-    /* The node looks for silent followers this many times within IDLE_TIMEOUTS. */
+    /* The node checks for silent followers this many times in each period of IDLE_TIMEOUTS election
+     * timeouts. */
     IDLE_CHECKS = 8,
 };
 
@@ -80,30 +82,35 @@ struct snapshot {
     /* In the state FILE_CREATING, only info.index is set. The finished snapshot will have at least
      * that index. */
     struct snapshot_info info;
-    /* The snapshot contains none of the old versions that a compaction at this revision has
-     * dropped. */
+    /* The compaction revision up to which old versions of keys are known to be gone from the
+     * snapshot. */
     uint64_t swept;
-    /* The encoded cluster configuration at info.index, or NULL if the state has none from the
-     * log. */
+    /* The encoded cluster configuration at info.index.  It is NULL if the state has not applied any
+     * configuration entry from the log. */
     struct blob *configuration;
-    struct snapshot_job job; /* The store's job that creates or deletes this snapshot. */
+    /* The encoded cluster configuration as of the entry info.index, or NULL if no configuration
+     * entry of the log has been applied to the state. */
+    struct snapshot_job job;
     struct snapshot_space space;
 };
 
 /* A follower or a backup that is reading a snapshot, or waits for one. */
 struct receiver {
-    /* Identifies this transfer, or is 0 if the slot is free. Numbers are never reused, so a chunk
-     * that is read late cannot go to the slot's next user. */
+    /* Identifies this transfer, or is 0 if the slot is free.  Numbers are never reused, so a chunk
+     * whose read finishes after the transfer has ended cannot go to the next receiver in this
+     * slot. */
     uint64_t number;
     raft_id follower; /* The follower's id, or 0 if this receiver is a backup. */
-    struct op *op;    /* A backup's pending request to open or to read, or NULL. */
-    /* NULL while a backup waits for a flush of the state, or for a free slot to create its snapshot
-     * in. */
+    /* For a backup, its pending OP_BACKUP_OPEN or OP_BACKUP_READ request.  NULL if there is
+     * none. */
+    struct op *op;
+    /* The snapshot that this receiver reads.  It is NULL while a backup waits for a flush of the
+     * state, or for a free slot in which to create its snapshot. */
     struct snapshot *snapshot;
     bool opening; /* True until the receiver's snapshot is ready. */
     bool wait_logged;
-    /* A follower needs a snapshot beyond this log index. A backup needs a snapshot that includes
-     * this index. */
+    /* The snapshot's last log index must be above this value for a follower, and at least this
+     * value for a backup. */
     raft_index applied;
     uint64_t compacted; /* For a backup, the compaction revision at the time of its request. */
     uint64_t max_size;  /* The largest snapshot that the follower can store, or 0 for no limit. */
@@ -113,8 +120,8 @@ struct receiver {
     bool has_entries;
     bool complete; /* True once the last chunk has been sent to the follower. */
     uint64_t read; /* How many bytes were sent in this transfer. */
-    /* The end of the furthest chunk that was sent. This exceeds `read` if a follower has resumed an
-     * earlier transfer. */
+    /* The offset at which the furthest chunk sent so far ends.  It is larger than `read` if the
+     * follower resumed an earlier transfer, and so did not start at offset 0. */
     uint64_t reached;
 };
 
@@ -138,8 +145,8 @@ struct snapshot_sender {
     /* The position in `chunks` at which read_chunks begins. It rotates, so that a rate limit slows
      * all receivers equally. */
     uint32_t first_chunk;
-    /* The earliest time at which --snapshot-rate allows the next chunk for a follower. It may be up
-     * to BURST_US in the past. */
+    /* The earliest time at which --snapshot-rate allows the next chunk for a follower.  After a
+     * pause, this time may lag up to BURST_US behind the clock, which permits a short burst. */
     uint64_t next_us;
     struct transfer_pace pace;
     uint64_t check_ms;
@@ -244,8 +251,8 @@ static void end_backup(struct node *node, struct receiver *receiver, enum err er
     *receiver = (struct receiver){ 0 };
     node->sender->n_backups--;
     if (snapshot != NULL) {
-        /* If a pending read of a chunk keeps the snapshot from being dropped now, this makes the
-         * next periodic check drop it. */
+        /* The snapshot cannot be dropped while a read of one of its chunks is pending.  Reset
+         * `used_ms`, so that the next periodic check drops the snapshot in that case. */
         snapshot->used_ms = 0;
         drop_if_unused(node, snapshot);
     }
@@ -290,9 +297,9 @@ static void open_snapshot(struct node *node, struct receiver *receiver)
     answer_backup(node, receiver);
 }
 
-/* Starts to create a snapshot for `follower`, or for a backup if `follower` is 0. Only a backup's
- * rows are validated here. A follower validates them itself, but the client of a backup might
- * not. */
+/* Starts to create a snapshot for `follower`, or for a backup if `follower` is 0.  The state
+ * machine's checks of the rows run only for a backup.  A follower runs those checks itself, but a
+ * client that takes a backup might not. */
 static void create_snapshot(struct node *node, struct snapshot *snapshot, raft_id follower)
 {
     *snapshot = (struct snapshot){ .state = FILE_CREATING,
@@ -312,10 +319,10 @@ static bool fits(const struct receiver *receiver, uint64_t size)
     return receiver->max_size == 0 || size <= receiver->max_size;
 }
 
-/* Whether an existing snapshot, or one that is being created, can serve this follower or backup. A
- * backup needs a validated snapshot that is at least as recent as its request. A follower needs a
- * snapshot that is ahead of its state, fits on its disk, and from whose index this node's log
- * continues. */
+/* Whether `receiver`, a follower or a backup, can use this snapshot, which may still be under
+ * construction.  For a backup, the snapshot must be validated, and at least as recent as the backup
+ * request.  For a follower, it must be ahead of the follower's state and fit on the follower's
+ * disk.  This node's log must also still have the entries that follow the snapshot. */
 static bool is_usable_by(const struct node *node, const struct snapshot *snapshot,
                          const struct receiver *receiver)
 {
@@ -330,18 +337,18 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
             snapshot->info.index > receiver->applied && fits(receiver, snapshot->info.space));
 }
 
-/* Returns the log index of the latest committed configuration, or of the applied one during a
- * change. A follower cannot use a snapshot from before that index, because the configuration to
- * send with it is no longer known. That case is common, since a new member asks for a snapshot
- * right after it was added. */
+/* Returns the lowest log index that a snapshot for a follower must include.  That is the index of
+ * the latest configuration or, while that is uncommitted, of the applied configuration.  An older
+ * snapshot is useless, because the configuration to send with it is no longer known.  This case is
+ * common, since a new member asks for a snapshot right after it was added. */
 static raft_index configuration_index(const struct node *node)
 {
     raft_index latest = configs_last_index(node);
     return latest <= node->commit ? latest : node->configs->at[0].index;
 }
 
-/* Whether the state's file is recent enough that a snapshot of it would serve this follower or
- * backup. A snapshot lacks the changes that are still in the write buffer. */
+/* Returns true if the state's file is recent enough that a snapshot of it would serve `receiver`, a
+ * follower or a backup.  A snapshot lacks the changes that are still in the write buffer. */
 static bool is_flushed_for(const struct node *node, const struct receiver *receiver)
 {
     raft_index durable = statemachine_durable(node->sm);
@@ -363,9 +370,9 @@ static void evict_stalled_backup(struct node *node, struct receiver *backup)
                  "its client has stopped reading, and another is waiting");
 }
 
-/* Frees one snapshot for a waiting backup. The snapshot is chosen among those whose backup clients
- * have all stopped reading, and those backups are ended. `taken` has bit i set if a backup uses
- * s->files[i]. */
+/* Makes room for a waiting backup.  Picks one snapshot whose backup clients have all stopped
+ * reading, and ends their backups, which frees that snapshot.  `taken` has bit i set if a backup
+ * uses s->files[i]. */
 static void free_stalled_snapshot(struct node *node, unsigned taken)
 {
     struct snapshot_sender *s = node->sender;
@@ -424,7 +431,8 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         return false;
     }
     if (chosen == NULL) {
-        /* Dropping is asynchronous, so the slots that this frees help only the next attempt. */
+        /* Unused snapshots are deleted in the background, so their slots become free only for a
+         * later attempt. */
         sender_drop_unused(node);
         const struct peer *peer = peers_find(node, receiver->follower);
         bool paused = peer != NULL && node_now(node) < peer->next_snapshot_ms;
@@ -452,7 +460,8 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
     if (node->snapshots == NULL || serving_refusal(node, GATE_DATA) != OK)
         return;
     struct receiver *receiver = find_follower(s, from);
-    /* The follower has repeated its request while its snapshot is still being created. */
+    /* If the follower repeats its request while its snapshot is still being created, tell it to ask
+     * again later. */
     if (receiver != NULL && receiver->opening) {
         receiver->request = frame->request;
         reply_retry_later(node, from, frame->request, SNAPSHOT_CREATING_MS);
@@ -475,9 +484,10 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
                                        .applied = frame->snapshot_open.applied,
                                        .max_size = frame->snapshot_open.max_size };
         if (choose_snapshot(node, receiver)) {
-            /* A follower may restart its fetch because this node's disk is slow. If it gets the
-             * same snapshot, keep the transfer's number, so that the pending reads of chunks stay
-             * valid. New reads would only queue behind them. */
+            /* A follower may restart its fetch only because this node's disk is slow.  If the
+             * follower gets the same snapshot again, keep the number that identifies the transfer.
+             * The chunk reads that are already queued then stay valid.  New reads would only have
+             * to wait behind them. */
             if (receiver->snapshot == before.snapshot)
                 receiver->number = before.number;
             return;
@@ -574,7 +584,7 @@ static uint64_t chunk_due_us(const struct node *node, const struct chunk *chunk)
 }
 
 /* Passes the requested chunks to the snapshot store for reading, as far as the rate limits allow.
- * When a limit is reached, the next call continues with the following chunk, so that the receivers
+ * If a chunk exhausts a limit, the next call starts at the chunk after it, so that the receivers
  * take turns. */
 static void read_chunks(struct node *node)
 {
@@ -680,9 +690,9 @@ static void on_read(struct node *node, struct chunk *chunk)
 
 /* ---- jobs that the snapshot store has finished */
 
-/* Stores with the snapshot the cluster configuration at its index, which a follower needs. The
- * state machine knows only the latest applied configuration. So this returns false if a later entry
- * has changed the configuration. */
+/* Saves in `snapshot` the cluster configuration as of the snapshot's index, because a follower
+ * needs it to install the snapshot.  The state machine knows only the latest applied configuration,
+ * so this returns false if an entry after the snapshot has changed the configuration. */
 static bool take_configuration(struct node *node, struct snapshot *snapshot)
 {
     struct configuration configuration;
@@ -705,8 +715,8 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     snapshot->used_ms = node_now(node);
     snapshot->damaged = err == OK && !take_configuration(node, snapshot);
     struct peer *peer = peers_find(node, snapshot->follower);
-    /* Pause before the next snapshot for this follower. Even a follower that rejects every snapshot
-     * then takes only a quarter of the disk's time. */
+    /* Pause before creating the next snapshot for this follower.  Then, even if the follower
+     * rejects every snapshot, creating them keeps the disk busy only a quarter of the time. */
     if (peer != NULL && !snapshot->damaged)
         peer->next_snapshot_ms = node_now(node) + CREATE_PAUSE * took_ms;
     snapshot_space_on_created(node, &snapshot->space, &snapshot->job);
@@ -749,9 +759,9 @@ void sender_job_done(struct node *node, struct snapshot_job *job)
 
 /* ---- work per loop iteration */
 
-/* Whether a follower's transfer should end, so that its slot becomes free. That is so if the
- * follower has been silent for too long, has caught up to the snapshot's index, or was removed from
- * the cluster. */
+/* Returns true if the snapshot transfer to a follower should end, to free its slot.  That is so if
+ * the follower has been silent for too long, has caught up to the snapshot's index, or was removed
+ * from the cluster. */
 static bool is_gone(const struct node *node, const struct receiver *receiver, uint64_t now)
 {
     return now >= receiver->last_contact_ms + idle_ms(node) ||

@@ -12,7 +12,7 @@
 #include <holdfast/snapshot_store.h>
 
 void sender_start(struct node *node);
-/* Fails the pending requests of backups with ERR_SHUTTING_DOWN. */
+/* Fails all pending backup requests with ERR_SHUTTING_DOWN. */
 void sender_fini(struct node *node);
 void sender_run(struct node *node);
 uint64_t sender_deadline(const struct node *node);

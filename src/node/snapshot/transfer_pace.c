@@ -9,8 +9,11 @@
 
 #include <holdfast/arithmetic.h>
 
-/* The event loop's timers have a resolution of a millisecond, so chunks are often read late. A
- * transfer may make up for a delay of up to BURST_US. */
+/* A transfer's rate limit grows in steps of 1/GROWTH_PART.
+ *
+ * The event loop's timers have a resolution of one millisecond, so a chunk is often read later than
+ * the rate limit would allow.  The transfer may then go faster, to make up for at most BURST_US of
+ * lost time. */
 enum { GROWTH_PART = 8, BURST_US = 2000 };
 
 void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t commits,

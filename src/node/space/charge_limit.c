@@ -1,5 +1,6 @@
-/* charge_limit.c - gathers the leader's facts about space, lets space_decide.c decide, and carries
- * the decision out.  It holds no policy of its own. */
+/* charge_limit.c - runs the leader's side of disk space management.  It collects the leader's
+ * information about space, passes it to space_decide.c, and carries out the decisions.  All policy
+ * is in space_decide.c. */
 #include "charge_limit.h"
 
 #include "../health/leadership.h"
@@ -25,12 +26,15 @@
 struct charge_limit {
     struct space_quorum quorum;
     bool has_all_reports; /* True if every voter has reported, or is known to be down. */
-    /* With two nodes and a witness, the free space of the fuller node; otherwise UINT64_MAX. */
+    /* In a cluster of two nodes and a witness, the smaller of the two nodes' free space.  Otherwise
+     * UINT64_MAX. */
     uint64_t copies_free_bytes;
-    /* The three fields above are computed again at this time, which a new report sets to 0. */
+    /* The time at which the three fields above must be recomputed.  A new report from a member
+     * resets it to 0. */
     uint64_t valid_until_ms;
-    /* The value of space_sample.changes when the reports were last combined.  Another value means
-     * that this node's own report has changed, so they must be combined again. */
+    /* The value of space_sample.changes when the members' space reports were last combined into
+     * `quorum`.  If the counter differs now, this node's own report has changed, and `quorum` must
+     * be recomputed. */
     uint32_t own_changes;
 
     struct compaction_need need;
@@ -53,8 +57,8 @@ static uint64_t stored_bytes(const struct node *node)
     return space_last_sample(node)->state.used_bytes + statemachine_unsaved_bytes(node->sm);
 }
 
-/* To a new leader, a member looks down until its first answer arrives.  So the member must have
- * looked down for a whole timeout. */
+/* A new leader sees every member as down until the member's first answer arrives.  So a member
+ * counts as down here only after it has had that status for a whole commit timeout. */
 static bool is_down(const struct node *node, raft_id id)
 {
     return health_of(node, id) == HEALTH_DOWN &&
@@ -174,7 +178,8 @@ enum space_outcome charge_limit_request_space(struct node *node, const struct op
 
 struct blob *charge_limit_next_command(const struct node *node)
 {
-    /* Until an entry of this term is applied, the log may hold a newer limit than the state. */
+    /* A new leader waits until it has applied an entry of its own term.  Before that, an unapplied
+     * entry in the log may contain a newer charge limit than the state has. */
     if (statemachine_applied_term(node->sm) != node->term)
         return NULL;
     struct leader_facts leader = leader_facts(node);
@@ -190,7 +195,8 @@ uint64_t charge_limit_lacking_bytes(const struct node *node)
     const struct charge_limit *limit = node->charge_limit;
     uint64_t needed = max_u64(limit->need.free_bytes, limit->waiter_bytes);
     uint64_t lacking = excess(needed, limit->quorum.with_leader.free_bytes);
-    /* A compaction cannot be undone, and a voter that has not reported yet may have the space. */
+    /* Ask for a compaction only once every voter has reported its free space.  A compaction cannot
+     * be undone, and a missing report may show that a majority has enough space. */
     if (lacking == 0 || !limit->quorum.is_known || !limit->has_all_reports)
         return 0;
     struct leader_facts leader = leader_facts(node);
@@ -211,8 +217,8 @@ void charge_limit_on_report(struct node *node, raft_id from, const struct frame 
 {
     node->charge_limit->valid_until_ms = 0;
     if (from == node->leader) {
-        /* Files never shrink, so a faulty leader must not make this node allocate more than any
-         * real write could need. */
+        /* The leader's report asks this node to allocate disk space.  Files never shrink, so cap
+         * the amount at what a real write could need, in case the leader is faulty. */
         uint64_t plausible = space_budget_largest_charge(stored_bytes(node));
         space_want(node, min_u64(frame->report.space.wanted_bytes, plausible));
     }

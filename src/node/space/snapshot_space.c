@@ -1,5 +1,5 @@
-/* snapshot_space.c - tracks what an outgoing snapshot holds on the disk, and carries out what
- * space_decide.c decides about that snapshot. */
+/* snapshot_space.c - tracks how much disk space an outgoing snapshot occupies.  space_decide.c
+ * decides what to do about that space, and this file carries out the decision. */
 #include "snapshot_space.h"
 
 #include "space.h"
@@ -56,7 +56,8 @@ void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
 void snapshot_space_run(struct node *node, struct snapshot_space *space)
 {
     struct snapshot_facts facts = snapshot_facts(node, space);
-    /* Once the file is replaced, the measurements describe the new file, and not the snapshot's. */
+    /* Track the size of the state file that the snapshot reads.  Stop once that file has been
+     * replaced, because the samples then describe the new file. */
     if (!facts.is_file_replaced) {
         uint64_t allocated_bytes = space_last_sample(node)->state.space.allocated_bytes;
         space->file_bytes = max_u64(space->file_bytes, allocated_bytes);

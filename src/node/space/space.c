@@ -1,9 +1,10 @@
-/* space.c - keeps a node's space budget current, and acts on it.
+/* space.c - periodically measures how much disk space the node's log and state can still use, and
+ * acts on the result.
  *
- * Each measurement computes the budgets of the log and of the state, asks the stores to allocate
- * blocks ahead of their writes, and updates the report for the other members.  Measuring takes
- * system calls, so it is not done for every write.  It is done once a second, after each flush and
- * allocation, and after every 64 pages of writes. */
+ * Each measurement computes the space budgets of the log and of the state, asks the stores to
+ * allocate blocks ahead of their writes, and updates the report for the other members.  Measuring
+ * takes system calls, so it is not done for every write.  It is done once a second, after each
+ * flush and allocation, and after every 64 pages of writes. */
 #include "space.h"
 
 #include "../modes.h"
@@ -32,11 +33,12 @@ enum {
     STALL_BEFORE_SNAPSHOT_MS = 3000,
 };
 
-/* What the node remembers about the allocations of one store. */
+/* The node's record of the disk space that it has asked one store to allocate. */
 struct allocator {
     struct store_demand demand;
     uint64_t wanted_ms; /* When a waiting write last asked for `demand.wanted_bytes`. */
-    bool is_allocating; /* True if the last measurement asked the store to allocate. */
+    /* True if the last measurement of disk space led to a request that the store allocate more. */
+    bool is_allocating;
 };
 
 struct space {
@@ -46,17 +48,20 @@ struct space {
 
     struct allocator log_allocator;
     struct log_budget log_budget;
-    uint64_t appended_bytes; /* The log space that was set aside since the last measurement. */
+    /* The bytes reserved for new log entries since the last measurement. */
+    uint64_t appended_bytes;
 
     struct allocator state_allocator;
     struct state_budget state_budget;
-    /* The state machine's running total of the space charged to writes, at the last measurement. */
+    /* The total disk space that the state machine had charged to writes by the last measurement. */
     uint64_t measured_charged;
     uint64_t measured_flushes; /* The number of flushes at the last measurement. */
 
-    /* Since when the node has had no space for committed entries; 0 if it has that space. */
+    /* The time at which the node ran out of space for committed entries, or 0 if it has enough
+     * space. */
     uint64_t stalled_since_ms;
-    uint64_t unblocked_ms; /* When a measurement last found no flush waiting for space. */
+    /* The time of the last measurement at which no flush was blocked by a lack of disk space. */
+    uint64_t unblocked_ms;
 };
 
 /* ---- measuring and allocating */
@@ -111,7 +116,7 @@ static void sample_state(struct node *node)
 }
 
 /* A witness stores neither entries nor keys.  It reports unlimited space, so that it never lowers
- * what a majority has. */
+ * the free space that the leader computes for a majority of the voters. */
 static void sample_witness(struct space_sample *sample)
 {
     sample->report = (struct space_report){ .charge_limit = INT64_MAX,
@@ -132,8 +137,9 @@ const struct space_sample *space_sample_now(struct node *node)
     }
     sample_log(node);
     sample_state(node);
-    /* A node that cannot apply entries must not count towards a majority that has space.  It offers
-     * its log only if no majority could commit a delete without it. */
+    /* A node that cannot apply entries reports no free space, so that the leader does not count it
+     * towards a majority with space.  It reports no room in its log either, unless the other voters
+     * need this node to commit a delete (`logs_only`). */
     if (node_is_out_of_space(node)) {
         sample->report.free_bytes = 0;
         if (!node->modes.logs_only)
@@ -147,8 +153,9 @@ const struct space_sample *space_sample_now(struct node *node)
     return sample;
 }
 
-/* After the file system has refused an allocation, its figure for free space is not trusted.  Only
- * the next allocation can show that the blocks are usable, so measuring early would not help. */
+/* Measures the space again, unless the file system has just refused an allocation.  After a
+ * refusal, the free space that the file system reports cannot be trusted.  Only the next allocation
+ * can show that blocks are available, so measuring would not help. */
 void space_refresh(struct node *node)
 {
     if (!node->space->sample.state.space.was_refused)
@@ -160,7 +167,8 @@ const struct space_sample *space_last_sample(const struct node *node)
     return &node->space->sample;
 }
 
-/* Records that a write waits for `bytes` in one store.  Only the largest such request counts. */
+/* Records that a write is waiting for `bytes` of disk space in the store that `allocator` manages.
+ * If several writes are waiting, only the largest size is kept. */
 static void want(struct node *node, struct allocator *allocator, uint64_t bytes)
 {
     if (bytes < allocator->demand.wanted_bytes)
@@ -204,8 +212,10 @@ bool space_wants_flush(const struct node *node)
     return space_decide_flush(&facts);
 }
 
-/* As long as there is something to flush, that flush may make space for the next entry.  So the
- * node is stuck only if the flush itself does not fit, or if nothing is left to flush. */
+/* Returns true if a lack of disk space keeps the node from applying entries.  While there are
+ * changes to flush, the flush may free space for the next entry.  So the node is stuck only if the
+ * flush itself has been blocked for BLOCKED_FLUSH_MS, or if an entry waits and nothing is left to
+ * flush. */
 static bool cannot_apply(const struct node *node)
 {
     const struct space *space = node->space;
@@ -226,8 +236,9 @@ bool space_is_stalled(const struct node *node)
     return node->space->stalled_since_ms != 0;
 }
 
-/* If the cause is another process whose read keeps free pages from being reused, the shortage ends
- * with that read.  A snapshot is not needed then. */
+/* A node that has no space to apply entries asks for a snapshot after a while.  The exception is
+ * when another process (`pinned_by`) holds an LMDB read transaction that keeps free pages from
+ * being reused.  The space returns when that transaction ends, so no snapshot is needed. */
 bool space_needs_snapshot(const struct node *node)
 {
     const struct space *space = node->space;
@@ -246,9 +257,11 @@ bool space_take_for_log(struct node *node, uint64_t bytes)
 {
     struct space *space = node->space;
     const struct store_space *file = &space->sample.log.space;
-    bytes += file->page_bytes; /* The entries may leave most of their last page empty. */
-    /* While an old read keeps freed pages from being reused, each commit uses up more space than
-     * its entries take, so every append needs a new measurement. */
+    /* The entries may leave most of their last page empty, so count one extra page. */
+    bytes += file->page_bytes;
+    /* While an old read transaction keeps LMDB from reusing freed pages, each commit uses more
+     * space than the size of its entries.  The free space must then be measured before every
+     * append. */
     bool is_sample_outdated =
         space->appended_bytes >= space_budget_step(file) || file->pinned_bytes > 0;
     if (is_sample_outdated || !log_can_append(space, bytes))
@@ -261,9 +274,9 @@ bool space_take_for_log(struct node *node, uint64_t bytes)
     return true;
 }
 
-/* Only new entries with commands are checked.  A leader's first entry and changes of the members
- * are small, and the cluster cannot work without them.  They use pages that the log keeps in
- * reserve. */
+/* Only uncommitted entries with commands need free space here.  A leader's no-op entry and
+ * configuration entries are small, and the cluster cannot work without them.  So they use pages
+ * that the log keeps in reserve. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n)
 {
@@ -273,9 +286,10 @@ bool space_accepts_entries(struct node *node, const struct record *records,
             size += bytes[i].size;
     if (size == 0)
         return true;
-    /* A node without space to apply entries needs a snapshot.  It may delete its state to make room
-     * only for a snapshot from beyond the end of its log.  So it lets its log fall behind, unless
-     * no majority could commit without it. */
+    /* A node that has no space to apply entries will need a snapshot.  To make room for the
+     * snapshot it may have to delete its state, which is allowed only if the snapshot is newer than
+     * its whole log.  So the node refuses new entries and lets its log fall behind.  The exception
+     * is `logs_only`, which means that the other voters cannot commit without this node. */
     if (space_is_stalled(node) && !node->modes.logs_only)
         return false;
     return space_take_for_log(node, size);

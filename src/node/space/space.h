@@ -1,16 +1,18 @@
-/* space.h - a node's own disk space, as the rest of the node sees it.  docs/internals/SPACE.md
- * explains the scheme with a worked example.  The folder has three steps, and their users:
+/* space.h - manages this node's disk space.  docs/internals/SPACE.md explains the scheme with a
+ * worked example.  The code in this directory works in three steps:
  *
- *     measure   space_measure.c                  facts about the two stores and the disk
- *     budget    space_budget.c, space_quorum.c   pure: figures for one node, and for a majority
- *     decide    space_decide.c                   pure: admit, wait, hand over, compact or refuse
+ *   measure   space_measure.c                  measures the log, the state and the disk
+ *   budget    space_budget.c, space_quorum.c   computes free space, per node and per majority
+ *   decide    space_decide.c                   admits, waits, hands over, compacts or refuses
  *
- *     space.c            on every node: allocates blocks, and limits what is logged and applied
- *     space_alarm.c      on every node: informs the operator
- *     charge_limit.c     on the leader: admits writes, and logs how much may be written
- *     snapshot_space.c   on a node that sends a snapshot: keeps that from filling the disk
+ * The last two steps are pure functions.  These files act on the results:
  *
- * A *charge* is the most that a write can add to the state's file, in bytes. */
+ *   space.c            on every node: allocates blocks, and limits what is logged and applied
+ *   space_alarm.c      on every node: informs the operator
+ *   charge_limit.c     on the leader: admits writes, and records a write limit in the Raft log
+ *   snapshot_space.c   on a node that sends a snapshot: keeps the transfer from filling the disk
+ *
+ * The *charge* of a write is the most that it can add to the state's file, in bytes. */
 #ifndef NODE_SPACE_SPACE_H
 #define NODE_SPACE_SPACE_H
 
@@ -26,48 +28,54 @@
 void space_start(struct node *node);
 void space_run(struct node *node);
 uint64_t space_deadline(const struct node *node);
-/* Call after the finished jobs of the log store and the state store have been handled. */
+/* Call for each applied entry.  Raises the space alarm if the entry's write was refused because of
+ * the quota. */
 void space_on_storage(struct node *node);
-/* Call for each applied entry, so that a refusal by the quota raises the alarm. */
+/* Call this for each applied entry.  If the entry was refused because the quota is used up, the
+ * function raises an alarm. */
 void space_on_applied(struct node *node, const struct command_result *result);
 
-/* Returns the latest measurement, which is at most about a second old.  The pointer stays valid,
- * and each later measurement overwrites the contents. */
+/* Returns the latest measurement of disk space, which is at most about a second old.  The pointer
+ * stays valid, and each later measurement overwrites the contents. */
 const struct space_sample *space_last_sample(const struct node *node);
-/* Measures now, starts any allocation that is due, and returns the new measurement. */
+/* Measures the disk space now, starts allocating more blocks if that is due, and returns the new
+ * measurement. */
 const struct space_sample *space_sample_now(struct node *node);
-/* Measures again for a status request, because some file systems free a removed file late. */
+/* Measures the space again before a status request is answered.  The last measurement may be
+ * outdated, because some file systems free the space of a removed file only after a delay. */
 void space_refresh(struct node *node);
 /* Fills in the members of *out that concern space and the quota. */
 void space_status(const struct node *node, struct node_status *out);
 
-/* Makes this node allocate blocks for a waiting write that may add `charge` bytes to the state.
- * The request lapses unless it is repeated every second. */
+/* Makes this node allocate disk blocks for a write that is waiting for space.  `charge` is the most
+ * bytes that the write may add to the state.  The request expires unless the caller repeats it
+ * every second. */
 void space_want(struct node *node, uint64_t charge);
-/* Raises the alarm `no_space` for a few seconds, because the leader has refused a write. */
+/* Raises the alarm `no_space` for a few seconds.  Call when this node, as the leader, refuses a
+ * write for lack of space. */
 void space_note_refusal(struct node *node);
 
 /* ---- the state */
 
-/* Returns how many of `work` units of work the state machine may do, such that flushing the changes
- * is certain to fit on the disk.  `entry_bytes` is the size of the log entry to be applied.  Pass 0
- * for the work of deleting compacted history. */
+/* Returns the work budget `work`, lowered if necessary so that the changes that the state machine
+ * makes with it are certain to fit on the disk.  `entry_bytes` is the size of the log entry to be
+ * applied, or 0 if the work is to delete compacted history. */
 uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry_bytes);
-/* Returns true if the write buffer should be flushed now, because a flush would make space. */
+/* Returns true if the write buffer should be flushed now in order to free disk space. */
 bool space_wants_flush(const struct node *node);
 /* Returns true if this node is *stalled*: it has no space to store or to apply committed entries.
  * That happens if the other members have more space than this one, or if an old read transaction
  * keeps this node's free pages from being reused. */
 bool space_is_stalled(const struct node *node);
-/* Returns true if this node has had no space for committed entries for seconds, and should ask for
- * a snapshot.  Applying the log will never reach the later deletes that would make space, but a
- * snapshot includes them. */
+/* Returns true if this node should ask for a snapshot, because it has lacked the disk space for
+ * committed entries for several seconds.  Later entries may delete keys and free space, but the
+ * node cannot apply the log that far.  A snapshot already includes those deletes. */
 bool space_needs_snapshot(const struct node *node);
 
 /* ---- the log */
 
-/* Sets aside space in the log for entries of this size, which the caller then appends.  Returns
- * false if they do not fit yet; the event loop is woken when that may have changed. */
+/* Reserves `bytes` of space in the log for entries that the caller then appends.  Returns false if
+ * they do not fit yet.  In that case, the event loop is woken when there may be more space. */
 bool space_take_for_log(struct node *node, uint64_t bytes);
 /* Sets aside space in a follower's log for the `n` entries of an AppendEntries message.  `bytes[i]`
  * is the encoded form of `records[i]`.  Returns false if the follower must not store the

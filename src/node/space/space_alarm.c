@@ -1,7 +1,8 @@
-/* space_alarm.c - turns measurements of space into an alarm, warnings and a status.
+/* space_alarm.c - turns measurements of disk space into an alarm, warnings and status figures.
  *
- * Free space jumps up and down with every flush.  So the alarm and the warning last a few seconds
- * longer than their causes, and each is logged only when it begins and when it ends. */
+ * Free space jumps up and down with every flush.  To avoid flapping, the out-of-space alarm and the
+ * low-space warning stay on for a few seconds after their cause has gone.  Each is logged only when
+ * it begins and when it ends. */
 #include "space_alarm.h"
 
 #include "space_budget.h"
@@ -31,8 +32,9 @@ enum {
 
 /* ---- the alarm for the disk */
 
-/* Returns the pid of a process whose read transaction keeps more free pages from being reused than
- * the store has left.  Returns 0 if there is no such process. */
+/* An open read transaction keeps free pages from being reused ("pins" them).  Returns the pid of a
+ * process that pins more space than the log or the state has left, or 0 if there is no such
+ * process. */
 static long pinning_process(const struct space_sample *sample)
 {
     if (sample->log.space.pinned_bytes > sample->report.entry_bytes)
@@ -80,12 +82,14 @@ static bool is_near_quota(const struct state_account *account)
     return account->quota > 0 && account->data_bytes > warn_above;
 }
 
-/* The data rarely meets the quota exactly, because the write that would exceed it is refused.  So
- * the quota counts as used up from such a refusal until the data shrinks or the quota changes. */
+/* A write that would exceed the quota is refused, so the data size rarely reaches the quota
+ * exactly.  Instead, the quota counts as used up once a write has been refused, until the data
+ * shrinks or the quota changes. */
 void space_alarm_on_applied(struct space_alarm *alarm, const struct node *node,
                             const struct command_result *result)
 {
-    /* A refusal for lack of disk space has the same error, but says how many bytes were needed. */
+    /* ERR_NO_SPACE can mean either the quota or a full disk.  Only a full disk sets
+     * `needed_bytes`. */
     bool is_refused_by_quota = result->err == ERR_NO_SPACE && result->needed_bytes == 0;
     bool is_used_up = alarm->refused_quota != 0;
     if (!is_refused_by_quota && !is_used_up)
@@ -116,10 +120,12 @@ void space_alarm_on_new_state(struct space_alarm *alarm)
 
 static bool is_disk_low(const struct space_sample *sample, const struct state_account *account)
 {
-    /* A fifth of the whole is left when the free space is a quarter of what the keys take. */
+    /* The disk counts as low if less than a fifth of the total is free, where the total is the keys
+     * plus the free space.  That is the same as free space below a quarter of `keys_bytes`. */
     uint64_t keys_bytes = account->data_bytes + account->durable.prepaid;
     uint64_t warn_below = max_u64(keys_bytes / (LOW_DIVISOR - 1), DISK_RESERVE_BYTES);
-    /* The node never allocates the disk's last megabytes, so another program must have done so. */
+    /* The node never allocates the disk's last LOG_LEAVES_DISK_BYTES.  If less than that is free,
+     * another program must have filled the disk. */
     bool is_disk_exhausted = store_usable_disk_bytes(&sample->state.space) < LOG_LEAVES_DISK_BYTES;
     return sample->report.free_bytes < warn_below || is_disk_exhausted;
 }
@@ -147,7 +153,8 @@ void space_alarm_status(const struct space_alarm *alarm, const struct node *node
     out->no_space = alarm->is_raised || out->at_quota;
     out->space_low = is_disk_low(sample, &account) || is_near_quota(&account);
     out->pinned_by = alarm->pinned_by;
-    /* SHORTAGE_BLOCKS is the default, so the store that knows a more specific cause is reported. */
+    /* Report which resource is running out.  SHORTAGE_BLOCKS (a full disk) is only the default, so
+     * prefer a more specific cause from the state store or the log store. */
     if (alarm->is_raised || is_disk_low(sample, &account))
         out->shortage =
             state->space.shortage != SHORTAGE_BLOCKS ? state->space.shortage : log->space.shortage;

@@ -1,5 +1,6 @@
-/* space_budget.c - the arithmetic of one node's disk space.  Nothing here reads a clock, a disk or
- * the node, so every figure can be computed by hand, and is pinned by a table test. */
+/* space_budget.c - computes the figures for one node's disk space.  Nothing here reads a clock, a
+ * disk or the node's state, so every result can be computed by hand, and a table-driven test checks
+ * it. */
 #include "space_budget.h"
 
 #include <holdfast/arithmetic.h>
@@ -13,13 +14,15 @@
 
 enum {
     STEP_PAGES = 64,
-    /* A file is allocated at least this far ahead of its need, so that a write after a quiet period
-     * does not wait for an allocation. */
+    /* A file is allocated at least this many pages beyond what it needs now, so that a write after
+     * a quiet period does not have to wait for an allocation. */
     AHEAD_PAGES_MIN = 512,
-    /* A file is never allocated further ahead than this, because files do not shrink again. */
+    /* A file is never allocated more than this many pages ahead of its need, because files never
+     * shrink. */
     AHEAD_PAGES_MAX = 16 * 1024,
-    /* Beyond the minimum, one allocation takes at most a sixteenth of what the disk has left.  The
-     * other store, or another node on the same disk, may need the rest more. */
+    /* Apart from AHEAD_PAGES_MIN, a file is allocated ahead by at most a sixteenth of the disk's
+     * free space.  The node's other file (log or state), or another node on the same disk, may need
+     * the rest. */
     AHEAD_DISK_DIVISOR = 16,
 };
 
@@ -33,7 +36,8 @@ uint64_t space_budget_step(const struct store_space *file)
     return pages(file, STEP_PAGES);
 }
 
-/* Returns by how much the file can grow, within LMDB's map, if `disk_left_bytes` must stay free. */
+/* Returns how many bytes the file can still grow by, without exceeding LMDB's map size and while
+ * leaving `disk_left_bytes` free on the disk. */
 static uint64_t growth(const struct store_space *file, uint64_t disk_left_bytes)
 {
     uint64_t in_map = excess(file->limit_bytes, file->allocated_bytes);
@@ -46,9 +50,9 @@ static uint64_t capacity(const struct store_space *file, uint64_t disk_left_byte
     return file->allocated_bytes + growth(file, disk_left_bytes);
 }
 
-/* Returns the size to which a file that needs `needed_bytes` should grow now, or 0.  A busy file is
- * allocated ahead by about what it wrote in the last two seconds.  It grows again only when half of
- * that lead is used up, so that allocations are few and large. */
+/* Returns the size to which the file should be preallocated now, or 0 to leave it as it is.  The
+ * size is `needed_bytes` plus a margin of about what was written in the last two seconds.  The file
+ * grows again only when half of the margin is used up, so that allocations are few and large. */
 static uint64_t allocation(const struct store_space *file, uint64_t needed_bytes,
                            uint64_t recent_bytes, uint64_t disk_left_bytes)
 {
@@ -64,22 +68,25 @@ static uint64_t allocation(const struct store_space *file, uint64_t needed_bytes
 /* ---- the log */
 
 enum {
-    /* Clients' entries never get these pages.  A full log must still store a vote or a change of
-     * the members, and even dropping old entries writes pages. */
+    /* This many pages of the log's file are never used for clients' writes.  A full log must still
+     * be able to store a vote or a membership change, and even dropping old entries needs free
+     * pages. */
     LOG_RESERVE_PAGES = 256,
-    /* The log drops its old entries once less than an eighth of its capacity is spare.  Dropping
-     * needs a flush of the state first, and new entries keep arriving meanwhile. */
+    /* The log drops its old entries once less than an eighth of its capacity is free.  It starts
+     * that early because the state must be flushed first, and new entries keep arriving during the
+     * flush. */
     LOG_SPARE_DIVISOR = 8,
 };
 
-/* Returns the part of the log's file that dropping all old entries would not make available. */
+/* Returns how many bytes of the log's file would stay unavailable even if all old entries were
+ * dropped. */
 static uint64_t unreclaimable_bytes(const struct log_facts *facts)
 {
-    /* While an old read transaction keeps freed pages from being reused, the pages of dropped
-     * entries could not be reused either. */
+    /* An old read transaction is keeping freed pages from being reused.  Dropping entries would
+     * then gain nothing, so all used pages count as unreclaimable. */
     if (facts->file.pinned_bytes > 0)
         return facts->file.pinned_bytes + facts->used_bytes;
-    /* Even an empty log has the term, the vote, and LMDB's own pages. */
+    /* Even an empty log needs a little space, for the term, the vote and LMDB's own pages. */
     return space_budget_step(&facts->file);
 }
 
@@ -89,7 +96,8 @@ struct log_budget space_budget_log(const struct log_facts *facts)
     uint64_t reserve = pages(file, LOG_RESERVE_PAGES);
     uint64_t occupied = reserve + facts->used_bytes + facts->unwritten_bytes;
     uint64_t needed = occupied + facts->demand.wanted_bytes + facts->batch_bytes;
-    /* New entries may use most of the disk's last 16 MiB, but old ones are not worth that. */
+    /* The disk's last 16 MiB are a reserve.  The log may use most of that reserve for new entries,
+     * but none of it to keep old entries. */
     uint64_t capacity_for_new = capacity(file, LOG_LEAVES_DISK_BYTES);
     uint64_t capacity_for_old = capacity(file, DISK_RESERVE_BYTES);
     uint64_t entry_bytes = excess(capacity_for_new, reserve + unreclaimable_bytes(facts));
@@ -107,23 +115,26 @@ struct log_budget space_budget_log(const struct log_facts *facts)
 /* ---- the state */
 
 enum {
-    /* A flush may use half of the disk's last 16 MiB, so that a node that has fallen slightly short
-     * can still apply committed entries.  The other half stays for the log. */
+    /* A flush may use half of the disk's 16 MiB reserve, so that a node that is slightly short of
+     * space can still apply committed entries.  The other half is left for the log. */
     FLUSH_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* On a copy-on-write file system, a snapshot of that file system can make the blocks that the
-     * store holds useless.  So new data must also fit on the free disk, and leave this much of
-     * it. */
+    /* On a copy-on-write file system, a file system snapshot can make the store's allocated blocks
+     * useless, because overwriting them then needs new blocks.  So new data must also fit into the
+     * disk's free space, with this many bytes left over. */
     COPY_ON_WRITE_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* A transaction that was refused halfway reports only the space that it had needed so far.
-     * Twice that is allocated, so that a large transaction needs few attempts. */
+    /* A transaction that runs out of space halfway reports only the space that it has needed up to
+     * that point.  The node allocates this many times that amount, so that a large transaction
+     * needs few attempts. */
     WANTED_FACTOR = 2,
-    /* With less free space than one full allocation, a burst of writes could use up the rest before
-     * space is reclaimed at the usual pace. */
+    /* With fewer free pages than this, space counts as tight and is reclaimed at once.  At the
+     * usual pace of reclaiming, a burst of writes could use up the remaining pages first.  The
+     * value equals the most that a file is allocated ahead. */
     TIGHT_PAGES = AHEAD_PAGES_MAX,
 };
 
-/* A full node must be able to delete every key.  That takes the pages which a flush copies, a
- * tombstone for each key, and the stored results of the deletes that have an idempotency key. */
+/* Returns the bytes to reserve so that a node with a full disk can still delete every key.  The
+ * reserve covers the pages that LMDB copies during a flush, a tombstone for each key, and the
+ * stored results of deletes that have an idempotency key. */
 static uint64_t state_reserve(const struct state_facts *facts)
 {
     uint64_t for_copied_pages = pages(&facts->file, STATE_RESERVE_PAGES);
@@ -137,7 +148,8 @@ struct state_budget space_budget_state(const struct state_facts *facts)
     uint64_t occupied = unusable + state_reserve(facts);
     uint64_t capacity_bytes = capacity(file, DISK_RESERVE_BYTES);
     uint64_t free_bytes = excess(capacity_bytes, occupied);
-    /* If the file owns less than is occupied, the limit falls below the total already charged. */
+    /* `charge_limit` caps the running total of bytes that writes may add to the file.  If
+     * `occupied` exceeds the file's allocated size, the limit is below the total so far. */
     uint64_t charge_limit = excess(facts->flushed.charged + file->allocated_bytes, occupied);
     if (file->copies_on_write) {
         uint64_t disk_bytes = min_u64(store_usable_disk_bytes(file), INT64_MAX);
@@ -173,18 +185,20 @@ bool space_reserves_fit(const struct state_stats *state, struct charges flushed,
 /* ---- the write buffer */
 
 enum {
-    /* The state machine stops only between operations, so it can change a few more rows than it was
-     * allowed.  Applying entries leaves this many of the file's spare pages unused, to absorb
-     * that. */
+    /* While entries are applied, this many of the file's spare pages are kept unused as a margin.
+     * The state machine can stop only between operations, so it may change a few more rows than it
+     * was allowed to. */
     ENTRY_LEAVES_PAGES = STATE_RESERVE_PAGES / 2,
-    /* Deleting compacted history leaves only a quarter.  It frees space, so it must be able to
-     * continue when entries no longer fit. */
+    /* Deleting compacted history leaves this many of the file's spare pages unused.  That is less
+     * than for entries, because the deletion frees space and must be able to continue when entries
+     * no longer fit. */
     SWEEP_LEAVES_PAGES = STATE_RESERVE_PAGES / 4,
     /* At worst a flush copies every page in use, and splits each copy in two. */
     PAGES_AFTER_SPLIT = 2,
 };
 
-/* Returns the most space that the flush of one part of the write buffer can take. */
+/* Returns the most bytes of the state's file that flushing `part` can take.  The write buffer has
+ * two parts: one takes new changes, while the other is being flushed. */
 static uint64_t largest_flush(const struct state_stats *state, const struct buffer_usage *part)
 {
     uint64_t copied_for_rows = pages(&state->space, STATE_ROW_REWRITE_PAGES * part->segments);
@@ -196,16 +210,17 @@ uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_b
                            const struct buffer_facts *buffer, uint64_t entry_bytes)
 {
     uint64_t buffered = largest_flush(state, &buffer->open) + largest_flush(state, &buffer->sealed);
-    /* An entry's values count only as far as writes are still allowed.  Beyond that, the state
-     * machine refuses them, and they take no space. */
+    /* The state machine accepts only `chargeable_bytes` more bytes of writes.  It refuses any of
+     * the entry's values beyond that, so those values need no space. */
     uint64_t values = min_u64(entry_bytes, buffer->chargeable_bytes);
     uint64_t left_pages = entry_bytes > 0 ? ENTRY_LEAVES_PAGES : SWEEP_LEAVES_PAGES;
     uint64_t spare = excess(flushable_bytes, buffered + values + pages(&state->space, left_pages));
     return spare / pages(&state->space, STATE_ROW_REWRITE_PAGES);
 }
 
-/* A write stores what its command carries, or copies what is already stored, as a revert does.  A
- * key is stored in several tables, whose pages may be half empty, hence the generous factor. */
+/* A write stores at most the data in its command, plus a copy of the data that is already stored
+ * (as a revert does).  The factor is generous because each key is stored in several tables, whose
+ * pages may be half empty. */
 uint64_t space_budget_largest_charge(uint64_t stored_bytes)
 {
     enum { CHARGE_PER_BYTE_MAX = 16 };

@@ -1,13 +1,13 @@
-/* space_budget.h - the second step of space management: pure functions from one node's measured
- * facts to named figures.  docs/internals/SPACE.md has a worked example, and the list of margins.
+/* space_budget.h - pure functions that compute a node's disk space budget from the measurements of
+ * space_measure.c.  docs/internals/SPACE.md has a worked example, and lists the safety margins.
  *
  * A node promises the cluster only disk blocks that its files already own, because another program
  * can take any other block at any time.  The state's file and the disk are divided like this:
  *
- *     |<--------------------- allocated to the file ---------------------->|<---- free disk ---->|
- *     | in use | pinned | reserve_bytes | charged, not flushed | unused    | growth | 16 MiB for |
- *     |<------- occupied_bytes -------->|<-- promised by charge_limit ---->|        | the log    |
- *                                       |<-------------- free_bytes --------------->|
+ *   |<--------------------- allocated to the file ---------------------->|<---- free disk ---->|
+ *   | in use | pinned | reserve_bytes | charged, not flushed | unused    | growth | 16 MiB for |
+ *   |<------- occupied_bytes -------->|<-- promised by charge_limit ---->|        | the log    |
+ *                                     |<-------------- free_bytes --------------->|
  *
  * A *charge* is the most that a write can add to the state's file.  Pinned pages are free pages
  * that LMDB cannot reuse, because an old read transaction can still see them. */
@@ -33,13 +33,16 @@ enum {
 uint64_t space_budget_step(const struct store_space *file);
 
 struct log_budget {
-    /* The size of the entries that may be appended now, into blocks that the file already owns. */
+    /* How many bytes of entries fit into the disk blocks already allocated to the log's file. */
     uint64_t appendable_bytes;
-    /* The largest entry that the log could take after growing and dropping its old entries. */
+    /* The size of the largest entry that the log could take if its file grew and its old entries
+     * were dropped. */
     uint64_t entry_bytes;
     uint64_t free_bytes; /* How much more the log may use to keep old entries for followers. */
-    bool is_short;       /* True if the log should drop every entry that the state has. */
-    bool is_full;        /* True if `entry_bytes` is so small that the log is useless. */
+    /* True if space is so short that the log should drop every entry that is already stored in the
+     * state. */
+    bool is_short;
+    bool is_full; /* True if `entry_bytes` is so small that the log is useless. */
     /* The size to which the file should grow; 0 if it need not or cannot. */
     uint64_t allocate_bytes;
 };
@@ -47,36 +50,41 @@ struct log_budget {
 struct log_budget space_budget_log(const struct log_facts *facts);
 
 struct state_budget {
-    /* Unused space that the file must own, so that every key can be deleted on a full disk. */
+    /* The free space that the file must keep allocated, so that every key can still be deleted when
+     * the disk is full. */
     uint64_t reserve_bytes;
     /* The sum of `reserve_bytes`, the pages in use, and the free pages that readers keep from being
      * reused. */
     uint64_t occupied_bytes;
-    uint64_t capacity_bytes; /* The size that the file could reach on this disk. */
-    /* This node's promise to the leader.  Each write is charged the most that it can add to the
-     * file.  The file has blocks for all writes until the running total of those charges reaches
-     * this number. */
+    uint64_t capacity_bytes; /* The size that the state file could reach on this disk. */
+    /* The limit that this node promises to the leader.  A write's "charge" is the most bytes that
+     * it can add to the file.  The file has enough disk blocks as long as the total of all charges
+     * stays within this limit. */
     uint64_t charge_limit;
-    /* The space for new data since the last flush, if the file grew to `capacity_bytes`. */
+    /* How many bytes of new data the file could take if it grew to `capacity_bytes`.  Data that is
+     * not flushed yet has not been subtracted. */
     uint64_t free_bytes;
-    /* The most that flushes can get, including `reserve_bytes` and half of the disk's last 16 MiB.
-     * It exceeds `free_bytes`, because a node must also apply writes that only other members had
-     * space for. */
+    /* The most space that flushes of the state may use.  It includes `reserve_bytes`, and half of
+     * the last 16 MiB of the disk, which are otherwise left free.  It exceeds `free_bytes`, because
+     * this node must also apply committed writes for which only other members had promised
+     * space. */
     uint64_t flushable_bytes;
     bool is_tight; /* True if so little is free that space should be reclaimed at once. */
-    /* The size to which the file should grow; 0 if it need not or cannot. */
+    /* The size to which the file should grow.  0 if the file is large enough, or cannot grow. */
     uint64_t allocate_bytes;
 };
 
 struct state_budget space_budget_state(const struct state_facts *facts);
 
-/* Returns how many more rows may be changed in the write buffer, such that its flush is certain to
- * fit into `flushable_bytes` (see struct state_budget).  `entry_bytes` is the size of the log entry
- * that changes the rows.  It is 0 if the rows are compacted history that is being deleted. */
+/* Returns how many more rows may be changed in the write buffer, so that flushing the buffer is
+ * still certain to need at most `flushable_bytes` (see struct state_budget).  `entry_bytes` is the
+ * size of the log entry that changes the rows.  Pass 0 when deleting compacted history, which needs
+ * no log entry. */
 uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_bytes,
                            const struct buffer_facts *buffer, uint64_t entry_bytes);
 
-/* Returns the most that any single write could add to a state of `stored_bytes`. */
+/* Returns an upper bound on the disk space that a single write can use, if the state currently
+ * holds `stored_bytes`. */
 uint64_t space_budget_largest_charge(uint64_t stored_bytes);
 
 #endif

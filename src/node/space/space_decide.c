@@ -1,13 +1,15 @@
-/* space_decide.c - the policies for a shortage of space.  space_decide_write is the main one.
+/* space_decide.c - decides what to do when disk space is short.  The main function is
+ * space_decide_write.
  *
- * Safety depends on none of them.  The state machine enforces the charge limit when it applies an
- * entry (src/statemachine/charges.c).  The leader holds a write back only to keep an entry that
- * would be refused out of the log, and to give the write time to find space.
+ * Safety does not depend on these decisions.  Each write has a *charge*, the most that it can add
+ * to the state's file.  The state machine itself enforces the limit on the total charge when it
+ * applies an entry (src/statemachine/charges.c).  The leader holds a write back only to avoid
+ * logging an entry that would be refused, and to allow time for space to be freed.
  *
- * For the same reason the leader need not know the overdrafts, the amounts by which the state
- * machine lets some small writes exceed the limit.  Such a write has an expected charge of 0, so it
- * is admitted, and the state machine decides.  If its overdraft is used up, the write returns here
- * with its real charge, and needs free space like any put. */
+ * The state machine lets some small writes exceed the limit by a certain amount, the *overdraft*.
+ * The leader need not track overdrafts.  It expects a charge of 0 for such a write, admits it, and
+ * lets the state machine decide.  If the overdraft is used up, the write comes back here with its
+ * real charge, and needs free space like any put. */
 #include "space_decide.h"
 
 #include <holdfast/arithmetic.h>
@@ -16,15 +18,17 @@
 /* ---- writes */
 
 enum {
-    /* The alarm begins when less than one step of 64 pages is free.  While old versions can be
-     * compacted instead, writes leave a *headroom* of two steps, so that mere overwrites never
-     * raise the alarm. */
+    /* The alarm `no_space` is raised when less than one step (64 pages) is free.  As long as
+     * compacting old versions can free space, writes must leave this many steps free (the
+     * *headroom*).  So overwriting existing keys never raises the alarm. */
     HEADROOM_STEPS = 2,
-    /* Members with equal disks differ a little at any moment.  A successor must have this much more
-     * than the write needs, or the leadership would bounce between full members. */
+    /* A leader that lacks space for a write may hand over to a member that has more.  That member
+     * must have this many steps (`step_bytes`) of free space beyond what the write needs.  Even
+     * equal disks differ a little at any moment, so without this margin the leadership would bounce
+     * between full members. */
     SUCCESSOR_EXTRA_STEPS = 8,
-    /* A write waits at most this long for a compaction, so that a client of a full cluster gets a
-     * refusal and not a timeout. */
+    /* A write that lacks disk space waits at most this long for a compaction to free some.  The
+     * limit ensures that the client of a full cluster gets a refusal instead of a timeout. */
     COMPACTION_WAIT_US = 1000 * 1000,
 };
 
@@ -38,8 +42,9 @@ static uint64_t successor_free_bytes(const struct leader_facts *leader, uint64_t
     return needed_bytes + SUCCESSOR_EXTRA_STEPS * leader->step_bytes;
 }
 
-/* Returns true if the logs described by `space` can take the write's entry.  A put must leave
- * `step_bytes` of the log unused, so that a delete still fits afterwards. */
+/* Returns true if the write's entry fits into the log space that `space` reports, for one member or
+ * for a majority.  A write that adds data must leave `step_bytes` of the log unused, so that a
+ * delete still fits afterwards. */
 static bool fits_log(const struct leader_facts *leader, const struct write_facts *write,
                      const struct space_report *space)
 {
@@ -47,8 +52,9 @@ static bool fits_log(const struct leader_facts *leader, const struct write_facts
     return write->command_bytes + left_for_deletes < space->entry_bytes;
 }
 
-/* Returns true if the write may wait for a compaction to raise the free space to `bytes`.  A revert
- * may not, because it reads the very history that the compaction would drop. */
+/* Returns true if the write may wait for a compaction to raise the free space to `bytes`.  A
+ * revert, which restores keys to an earlier revision, never waits: it needs the history that the
+ * compaction would drop. */
 static bool compaction_may_help(const struct leader_facts *leader, const struct write_facts *write,
                                 uint64_t bytes)
 {
@@ -57,9 +63,9 @@ static bool compaction_may_help(const struct leader_facts *leader, const struct 
     return may_wait && leader->can_compact && bytes <= free_at_best;
 }
 
-/* Returns the free space that a majority must have for the write.  That is the most that the write
- * can add, plus a headroom that keeps the alarm off, as long as compacting the history could
- * provide it. */
+/* Returns the free space that a majority must have for the write.  This is the most that the write
+ * can add (write->charge).  If compacting the history could free enough, some headroom is added, so
+ * that the write does not raise the alarm for low disk space. */
 static uint64_t needed_by(const struct leader_facts *leader, const struct write_facts *write)
 {
     if (write->charge == 0)
@@ -70,9 +76,9 @@ static uint64_t needed_by(const struct leader_facts *leader, const struct write_
     return leaves_headroom ? with_headroom : write->charge;
 }
 
-/* A write must fit two limits.  The logged limit is the one that the state machine will enforce.
- * The majority's current limit is newer, and may be lower.  Until a majority has reported to a new
- * leader, the logged limit alone decides. */
+/* Returns true if the write fits within two space limits.  The first limit is recorded in the log,
+ * and the state machine will enforce it.  The second comes from the latest reports of a majority,
+ * and may be lower.  A new leader checks only the first limit until a majority has reported. */
 static bool is_promised_space(const struct leader_facts *leader, const struct write_facts *write)
 {
     const struct space_quorum *quorum = &leader->quorum;
@@ -90,18 +96,20 @@ static bool is_promised_space(const struct leader_facts *leader, const struct wr
            total_before + needed_by(leader, write) <= quorum->with_leader.charge_limit;
 }
 
-/* Returns true if another leader could do better, and sets *free_bytes to the space that this
- * successor must have. */
+/* Returns true if handing the leadership to another member could solve the lack of space.  Sets
+ * *free_bytes to the free space that the new leader must have. */
 static bool successor_may_help(const struct leader_facts *leader, const struct write_facts *write,
                                uint64_t *free_bytes)
 {
     const struct space_report *others = &leader->quorum.without_leader;
-    /* A leader that cannot apply entries cannot even delete, so a full member does better. */
+    /* This leader has no space to apply entries, so it cannot even serve deletes.  Any successor is
+     * better, even one without free space. */
     if (leader->is_stalled) {
         *free_bytes = 0;
         return true;
     }
-    /* If the leader's own log is the obstacle, a successor needs no more than the write does. */
+    /* If the write does not fit into the leader's own log, any successor with just enough space for
+     * the write is an improvement. */
     bool own_log_fits = fits_log(leader, write, &leader->own);
     *free_bytes = own_log_fits ? successor_free_bytes(leader, write->charge) : write->charge;
     return others->free_bytes >= *free_bytes && fits_log(leader, write, others);
@@ -127,13 +135,16 @@ struct write_decision space_decide_write(const struct leader_facts *leader,
         return (struct write_decision){ WRITE_REFUSE_TOO_LARGE, 0 };
     if (!logs_fit || write->is_revert)
         return (struct write_decision){ WRITE_REFUSE_FULL, 0 };
-    /* The cap keeps one huge write from costing more history than an ordinary write could. */
+    /* Ask for a compaction that frees enough space for the client's retry.  Count at most
+     * COMMAND_SIZE_MAX for the write, so that a huge write cannot make us discard more history than
+     * an ordinary one. */
     uint64_t for_retry = max_u64(headroom(leader), min_u64(write->charge, COMMAND_SIZE_MAX));
     return (struct write_decision){ WRITE_REFUSE_FULL, for_retry };
 }
 
-/* Each new limit on writes costs a log entry.  So small changes are ignored, and a higher limit is
- * logged only if a write waits, or if it would more than double what may still be written. */
+/* The leader records in the log how much may still be written, and each change of that limit costs
+ * a log entry.  So small changes are ignored.  A higher limit is logged only if a write is waiting
+ * for space, or if it would more than double the remaining allowance. */
 bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 {
     const struct state_account *logged = &leader->logged;
@@ -157,20 +168,22 @@ struct compaction_need space_decide_need(const struct leader_facts *leader,
     const struct space_quorum *quorum = &leader->quorum;
     uint64_t data_bytes = leader->logged.data_bytes;
 
-    /* To make space for the retry of a refused write, the history may be compacted up to the
-     * revision of that refusal.  Later history is given up only for the small headroom that keeps
-     * the alarm off. */
+    /* A write that was refused for lack of space justifies compacting the history only up to the
+     * revision at which it was refused.  Beyond that revision, compact only enough to free the
+     * small headroom that keeps the cluster from counting as full. */
     if (compacted >= need.refused_revision)
         need.free_bytes = min_u64(need.free_bytes, headroom(leader));
 
-    /* Deleted values stay in the history, and free no space until they are compacted.  If clients
-     * of a full cluster have deleted enough to end the alarm, a compaction must follow. */
+    /* Deleted values stay in the history, and free no space until it is compacted.  So if the
+     * cluster was full and clients have deleted enough data to end the space alarm, ask for a
+     * compaction that frees the space. */
     if (data_bytes + headroom(leader) <= need.peak_data_bytes)
         need.free_bytes = max_u64(need.free_bytes, headroom(leader));
     bool is_full = quorum->with_leader.free_bytes < headroom(leader);
     need.peak_data_bytes = is_full ? max_u64(need.peak_data_bytes, data_bytes) : data_bytes;
 
-    /* The shortage is over once any majority has the space, with this leader or without it. */
+    /* The need for disk space is met once any majority of the voters has that much free, whether or
+     * not the majority includes this leader. */
     uint64_t free_bytes =
         max_u64(quorum->with_leader.free_bytes, quorum->without_leader.free_bytes);
     if (need.free_bytes <= free_bytes)
@@ -186,12 +199,12 @@ bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t nee
 /* ---- flushes and reports */
 
 enum {
-    /* Until they are flushed, writes count with their worst-case size, and only the flush gives the
-     * difference back.  So a node flushes once they count for more than an eighth of its free
-     * space. */
+    /* Until a write is flushed, its worst-case size is counted against the free space.  Only the
+     * flush releases the excess.  So a node flushes once its unflushed writes count for more than
+     * an eighth of its free space. */
     UNFLUSHED_DIVISOR = 8,
-    /* The space of deleted old versions also returns only with a flush.  That is urgent once the
-     * history is as large as a quarter of the free space. */
+    /* Deleting old versions frees their space only at the next flush.  That flush is urgent once
+     * the history is as large as a quarter of the free space. */
     HISTORY_DIVISOR = 4,
 };
 
@@ -200,15 +213,17 @@ bool space_decide_flush(const struct flush_facts *facts)
     bool has_much_history = facts->history_bytes >= facts->free_bytes / HISTORY_DIVISOR;
     bool frees_history = facts->has_unflushed_sweep && (facts->is_tight || has_much_history);
     bool returns_charges = facts->unflushed_charge > facts->free_bytes / UNFLUSHED_DIVISOR;
-    /* The log can drop an entry only after the entry's changes have been flushed. */
+    /* A flush also helps a log that is short of space, because the log can drop an entry only after
+     * the entry's changes have been flushed. */
     return frees_history || returns_charges || facts->is_log_short || facts->is_buffer_full;
 }
 
 bool space_decide_report(const struct space_report *now, const struct space_report *before,
                          bool is_tight)
 {
-    /* The free space of the state and of the log changes all the time.  The exact figures matter
-     * only when they are small enough to decide about a write. */
+    /* The free space of the state and of the log changes all the time.  A change is worth reporting
+     * at once only when so little is left that the exact figure may decide whether a write is
+     * admitted. */
     bool is_log_tight = min_u64(now->entry_bytes, before->entry_bytes) < COMMAND_SIZE_MAX;
     bool state_matters = is_tight && now->free_bytes != before->free_bytes;
     bool log_matters = is_log_tight && now->entry_bytes != before->entry_bytes;
@@ -219,10 +234,11 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 /* ---- outgoing snapshots */
 
 enum {
-    /* A snapshot may pin this much even on a full disk, so that a backup needs no free space. */
+    /* An outgoing snapshot's read transaction keeps LMDB from reusing freed pages.  It may hold
+     * this many bytes of them even on a full disk, so that a backup needs no free space. */
     PINNED_BYTES_ALLOWED = 1024 * 1024,
-    /* Moving a snapshot to a temporary file pays off once its read transaction keeps free pages of
-     * a quarter of its size from being reused. */
+    /* A snapshot's read transaction keeps LMDB from reusing freed pages.  Once those pages exceed
+     * 1/SPOOL_DIVISOR of the snapshot's size, it pays to move the snapshot to a temporary file. */
     SPOOL_DIVISOR = 4,
 };
 
@@ -236,16 +252,18 @@ bool space_decide_spool(const struct snapshot_facts *facts)
     return facts->is_file_replaced || facts->is_node_stalled || pins_much || pins_more_than_is_free;
 }
 
-/* A transfer is aborted if its snapshot holds more space than is left for writes, and waiting for
- * the receiver would do harm.  A temporary or replaced file does not grow, so it does harm only
- * once little space is left.  An open read transaction holds more pages with every flush. */
+/* Returns true if sending a snapshot must be aborted.  That is the case if the snapshot occupies
+ * more disk space than is left for writes, and we cannot afford to wait for the receiver.  A
+ * temporary file or a replaced state file does not grow, so we can wait until space is nearly gone.
+ * An open read transaction is more urgent, because it keeps more pages from being reused with every
+ * flush. */
 bool space_decide_abort_transfer(const struct snapshot_facts *facts)
 {
     bool file_must_go = facts->is_receiver_stalled || facts->is_tight;
     switch (facts->held) {
     case HELD_STREAMED:
     case HELD_SPOOLING:
-        return false; /* Moving the snapshot to a temporary file is tried first. */
+        return false; /* Keep the snapshot: try to move it to a temporary file first. */
     case HELD_COPY:
         return facts->size > facts->free_bytes && facts->is_receiver_stalled;
     case HELD_SPOOLED:

@@ -1,8 +1,10 @@
-/* space_decide.h - the third step of space management (docs/internals/SPACE.md): pure functions
- * that turn the figures of the budget into decisions.  The callers carry the decisions out.
+/* space_decide.h - pure functions that make the decisions about disk space, from the figures that
+ * space_budget.h computes.  The callers carry the decisions out.  This is the third stage of space
+ * management (docs/internals/SPACE.md).
  *
- * A *charge* is the most that a write can add to the state's file.  The *charge limit* is the total
- * of all charges up to which the members have promised space.  A *step* is 64 pages. */
+ * A *charge* is the most that a write can add to the state's file.  The members promise disk space
+ * for all writes until the running total of the charges reaches the *charge limit*.  A *step* is 64
+ * pages. */
 #ifndef NODE_SPACE_SPACE_DECIDE_H
 #define NODE_SPACE_SPACE_DECIDE_H
 
@@ -18,9 +20,12 @@
 
 struct leader_facts {
     struct space_quorum quorum;
-    struct space_report own;     /* The leader's report of its own space. */
-    struct state_account logged; /* The totals and limits after the last applied entry. */
-    uint64_t configured_quota;   /* The leader's --quota, which may not be in the log yet. */
+    struct space_report own; /* The leader's report of its own space. */
+    /* The space used by writes, and its limits, as of the last applied entry. */
+    struct state_account logged;
+    /* The leader's --quota option.  The quota that the log has recorded (logged.quota) may still
+     * differ from it. */
+    uint64_t configured_quota;
     uint64_t step_bytes;
     uint64_t history_bytes; /* The size of the changes since the last compaction. */
     /* The most that compacting the history could free: all stored bytes that are not live data. */
@@ -31,27 +36,34 @@ struct leader_facts {
 
 struct write_facts {
     uint64_t command_bytes;
-    /* The most that the write is expected to add to the state's file; 0 if it may be a delete. */
+    /* The most bytes that the write is expected to add to the state's file.  It is 0 if the write
+     * may turn out to be a delete. */
     uint64_t charge;
     /* The sum of `charge` over the writes that are admitted but not yet applied. */
     uint64_t pending_charge;
     uint64_t waited_us; /* The time since the write arrived, or was last proposed. */
     bool is_revert;
-    bool handover_failed; /* True if the leader has just found no member to take over. */
+    /* True if the leader has just tried to transfer the leadership, and found no suitable
+     * member. */
+    bool handover_failed;
 };
 
-/* The first verdict whose condition holds is the one that applies. */
+/* What the leader does with a write, given the available disk space.  The verdicts are tested in
+ * this order, and the first match applies. */
 enum write_verdict {
     /* A majority has allocated space for the write, so the leader proposes it. */
     WRITE_ADMIT,
-    /* A majority has the space on its disks, or has not reported yet.  The write waits while the
-     * members allocate blocks, and the leader logs that more may be written. */
+    /* A majority has enough free disk space, or has not reported its space yet.  The write waits
+     * until the members have preallocated the space and the leader has raised the limit on writes
+     * with a log entry. */
     WRITE_WAIT_FOR_LIMIT,
     /* Only the leader lacks space, so it transfers the leadership while the write waits. */
     WRITE_HAND_OVER,
-    /* Compacting the history may free enough, and the write waits up to a second for that. */
+    /* Compacting the history may free enough space, so the write waits up to a second for the
+     * compaction. */
     WRITE_WAIT_FOR_COMPACTION,
-    /* The write is refused, but any ordinary write would still fit, so no alarm is raised. */
+    /* The write is refused because it is too large for the free space.  A write of ordinary size
+     * would still fit, so no alarm is raised. */
     WRITE_REFUSE_TOO_LARGE,
     /* The write is refused, and the leader raises the alarm `no_space`. */
     WRITE_REFUSE_FULL,
@@ -70,45 +82,57 @@ struct write_decision {
 struct write_decision space_decide_write(const struct leader_facts *leader,
                                          const struct write_facts *write);
 
-/* Returns true if the leader should write a log entry with its quota, and with how much a majority
- * can store now.  `has_waiter` is true if a write is waiting for space. */
+/* Returns true if the leader should append a log entry that updates the two limits on space: the
+ * configured quota, and the amount of data that a majority can store now.  `has_waiter` is true if
+ * a write is waiting for space. */
 bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter);
 
 /* ---- on the leader: when the history of old versions is compacted early, to make space */
 
-/* What the leader remembers of a shortage.  A zeroed struct means that there is no shortage. */
+/* What the leader remembers about a lack of disk space.  A zeroed struct means that there is enough
+ * space. */
 struct compaction_need {
-    uint64_t free_bytes;       /* The free space that a majority should get; 0 once it has that. */
-    uint64_t refused_revision; /* The revision at which a write was last refused for space. */
-    uint64_t peak_data_bytes;  /* The largest size of the live data since the majority is full. */
+    /* How much free space a compaction should give a majority of the voters.  It is reset to 0 once
+     * a majority has that much. */
+    uint64_t free_bytes;
+    /* The state machine's revision when the leader last refused a write for lack of space. */
+    uint64_t refused_revision;
+    /* The peak size of the live data since a majority of the members ran out of disk space.  While
+     * a majority has space, this is the current size. */
+    uint64_t peak_data_bytes;
 };
 
-/* Returns `need` brought up to date.  `compacted` is the current compaction revision. */
+/* Returns a copy of `need` that is updated for the current free space and data size in `leader`.
+ * `compacted` is the revision up to which the history is compacted. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted);
 
-/* Returns true if a majority without the leader has clearly more than `needed_bytes` free.  Then a
- * change of leader makes the space, and no history has to be given up. */
+/* Returns true if a majority that excludes the leader has clearly more than `needed_bytes` free.  A
+ * change of leader then solves the lack of space, and no history has to be compacted. */
 bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t needed_bytes);
 
 /* ---- on every member */
 
 struct flush_facts {
-    uint64_t free_bytes; /* The state's free space, less what a waiting write needs. */
-    /* The most that the writes in the write buffer can add to the state's file. */
+    /* The free space for the state, minus the space that a waiting write needs. */
+    uint64_t free_bytes;
+    /* An upper bound on the space that flushing the write buffer can take in the state's file. */
     uint64_t unflushed_charge;
     uint64_t history_bytes;   /* The size of the changes since the last compaction. */
     bool has_unflushed_sweep; /* True if the write buffer holds deletes of compacted versions. */
     bool is_tight;            /* True if the state has less than 16,384 pages of free space. */
-    bool is_log_short;        /* True if the log needs to drop its old entries. */
-    bool is_buffer_full; /* True if more changes could make the flush too large for the file. */
+    bool is_log_short; /* True if the log is short of space and needs to drop its old entries. */
+    /* True if the write buffer must not take more changes, because flushing it might then need more
+     * space than the state's file has. */
+    bool is_buffer_full;
 };
 
-/* Returns true if the write buffer should be flushed now, for the sake of space. */
+/* Returns true if the write buffer should be flushed now because of disk space. */
 bool space_decide_flush(const struct flush_facts *facts);
 
-/* Returns true if a member's report has changed in a way that the other members must learn at once.
- * Other changes wait for the report that every member sends once a second. */
+/* Returns true if this member's disk space has changed from `before` to `now` in a way that the
+ * other members must learn at once.  Other changes wait for the regular status report, once a
+ * second.  `is_tight` means that the state has little free space left. */
 bool space_decide_report(const struct space_report *now, const struct space_report *before,
                          bool is_tight);
 
@@ -117,22 +141,27 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 /* How an outgoing snapshot occupies disk space. */
 enum snapshot_hold {
     HELD_COPY, /* The store made a complete copy when the snapshot was created. */
-    /* The snapshot is read from an open LMDB transaction.  That keeps every page which a later
-     * flush frees from being reused: the pages are pinned. */
+    /* The snapshot is read from an open LMDB read transaction.  The transaction *pins* the pages
+     * that later flushes free: LMDB cannot reuse them. */
     HELD_STREAMED,
-    HELD_SPOOLING, /* The snapshot still pins pages, and is being written to a temporary file. */
-    HELD_SPOOLED,  /* The snapshot is in a temporary file, and pins no pages. */
-    HELD_STUCK,    /* Writing the temporary file has failed, so the snapshot goes on pinning. */
+    /* The snapshot is being written to a temporary file.  Until that is done, its LMDB transaction
+     * still keeps freed pages from being reused. */
+    HELD_SPOOLING,
+    HELD_SPOOLED, /* The snapshot is in a temporary file, and pins no pages. */
+    HELD_STUCK,   /* Writing the temporary file has failed, so the snapshot still pins pages. */
 };
 
 struct snapshot_facts {
     enum snapshot_hold held;
     uint64_t size;
-    /* The size of the free pages that open read transactions keep from being reused now. */
+    /* The current size of the free pages that LMDB cannot reuse because of open read
+     * transactions. */
     uint64_t pinned_bytes;
-    uint64_t pinned_at_start_bytes; /* The size of those pages when the snapshot was ready. */
-    /* True if the node has replaced the state's file since, by a defragmentation or by installing a
-     * snapshot.  The open transaction then keeps all `file_bytes` of the old file on the disk. */
+    /* The value of `pinned_bytes` when the snapshot became ready. */
+    uint64_t pinned_at_start_bytes;
+    /* True if the node has replaced the state's file since this snapshot was requested, by a
+     * defragmentation or by installing another snapshot.  This snapshot's read transaction then
+     * keeps all `file_bytes` of the old file on the disk. */
     bool is_file_replaced;
     uint64_t file_bytes;
     uint64_t free_bytes;      /* The state's free space for writes. */
@@ -141,10 +170,12 @@ struct snapshot_facts {
     bool is_receiver_stalled; /* True if the follower or the backup client has stopped reading. */
 };
 
-/* Returns true if the snapshot should now be moved to a temporary file, to unpin its pages. */
+/* Returns true if the snapshot should now be copied to a temporary file, so that its read
+ * transaction can end and LMDB can reuse the freed pages. */
 bool space_decide_spool(const struct snapshot_facts *facts);
 
-/* Returns true if the transfer must be aborted, because writes need the snapshot's space. */
+/* Returns true if sending the snapshot must be aborted, because writes need the disk space that the
+ * snapshot holds. */
 bool space_decide_abort_transfer(const struct snapshot_facts *facts);
 
 #endif

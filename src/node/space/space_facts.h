@@ -14,26 +14,30 @@
 
 /* How much a store is expected to write soon.  The node allocates disk blocks ahead for that. */
 struct store_demand {
-    uint64_t recent_bytes; /* Bytes written lately: a sum that is halved once a second. */
+    /* The bytes written recently.  Each write adds to this number, and it is halved once a
+     * second. */
+    uint64_t recent_bytes;
     uint64_t wanted_bytes; /* Bytes needed by the largest write that waits for space, or 0. */
 };
 
 struct log_facts {
     struct store_space file;
-    uint64_t used_bytes;      /* The size of the pages that hold entries, old and new. */
+    uint64_t used_bytes;      /* The size of the pages in use in the log's file. */
     uint64_t unwritten_bytes; /* The size of the entries that are queued for the log's writer. */
-    uint64_t batch_bytes;     /* The size of the largest ordinary batch of entries. */
+    uint64_t batch_bytes;     /* The most bytes in an ordinary batch of entries. */
     struct store_demand demand;
 };
 
 struct state_facts {
     struct store_space file;
     uint64_t used_bytes; /* The size of the pages in use after the last finished flush. */
-    /* The state machine's account of space as of the last finished flush. */
+    /* The state machine's totals of the disk space that writes need, as of the last finished
+     * flush. */
     struct charges flushed;
-    /* The most that the writes which were applied since that flush can add to the file. */
+    /* An upper bound on how much the file will grow for the writes applied since the last flush. */
     uint64_t unflushed_charge;
-    /* The estimated size of the existing pages that the next flush will copy to change them. */
+    /* LMDB copies each page that it changes.  This is the estimated size of the existing pages that
+     * the next flush will copy. */
     uint64_t rewritten_bytes;
     struct store_demand demand;
 };

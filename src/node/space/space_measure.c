@@ -20,12 +20,13 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
                                .demand = demand };
 }
 
-/* The writer thread commits a flush before the state machine learns of it.  In between, the store
- * reports the new pages while the same writes still count as unflushed, so they would be counted
- * twice.  Therefore the size from before the flush is kept until the state machine has caught up.
+/* Returns the `used_bytes` to assume for the state while a flush is in progress.  The writer thread
+ * commits a flush before the state machine learns of it.  In between, the flushed writes would
+ * count twice: as pages in the store, and as unflushed writes.  So keep using the size from before
+ * the flush, `used_before`.
  *
- * On a copy-on-write file system, the store reports its pages in use as part of its allocated
- * bytes.  If the flush has freed pages, `used_bytes` must shrink along with the allocated bytes. */
+ * On a copy-on-write file system, the store computes its allocated bytes from the pages in use.  If
+ * the flush has freed pages, the allocated bytes have shrunk, so the result must shrink too. */
 static uint64_t used_bytes_during_flush(const struct state_stats *now, uint64_t used_before)
 {
     return now->space.copies_on_write ? min_u64(used_before, now->used_bytes) : used_before;

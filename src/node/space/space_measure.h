@@ -13,16 +13,18 @@
 struct log_facts space_measure_log(const struct node *node, struct log_stats *stats,
                                    struct store_demand demand);
 
-/* Refreshes `stats` from the state store, and returns the facts that the state's budget needs.
- * `stats` must hold the previous measurement, whose `used_bytes` is kept during a flush. */
+/* Refreshes `stats` from the state store, and returns the inputs for computing the state's disk
+ * space budget.  On entry, `stats` must hold the previous measurement, because its `used_bytes` is
+ * carried over while a flush is in progress. */
 struct state_facts space_measure_state(const struct node *node, struct state_stats *stats,
                                        struct store_demand demand);
 
-/* Reads only memory, so it is cheap enough to call for every log entry. */
+/* Returns the facts about the write buffer that space management needs.  It reads only memory, so
+ * it is cheap enough to call for every log entry. */
 struct buffer_facts space_measure_buffer(const struct node *node);
 
-/* Returns the most that the writes which are applied but not flushed can add to the state's
- * file. */
+/* Returns an upper bound on how many bytes the state file will grow when the writes that have been
+ * applied so far are flushed. */
 uint64_t space_measure_unflushed_charge(const struct node *node);
 
 #endif

@@ -1,12 +1,14 @@
-/* space_quorum.c - finds what a majority has by ranking the followers' reports, just as Raft finds
- * the commit index by ranking their match indexes. */
+/* space_quorum.c - computes how much disk space a majority of the voters has.  It ranks the space
+ * that the followers have reported, just as Raft ranks their match indexes to find the commit
+ * index. */
 #include "space_quorum.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/limits.h>
 
-/* Returns the largest number that at least `count` of the `n` values reach.  Returns 0 if there are
- * too few values, and UINT64_MAX if `count` is 0, because then no follower is needed. */
+/* Returns the largest X such that at least `count` of the `n` values are >= X.  Returns 0 if there
+ * are fewer than `count` values.  Returns UINT64_MAX if `count` is 0, which means that the leader
+ * needs no follower for a majority. */
 static uint64_t reached_by(uint32_t count, const uint64_t *values, uint32_t n)
 {
     if (count == 0)
@@ -23,7 +25,8 @@ static uint64_t reached_by(uint32_t count, const uint64_t *values, uint32_t n)
     return best;
 }
 
-/* Returns the space that at least `count` of the `n` followers have. */
+/* Returns a report in which each amount of space is the largest that at least `count` of the `n`
+ * followers have. */
 static struct space_report space_of(uint32_t count, const struct space_report *followers,
                                     uint32_t n)
 {

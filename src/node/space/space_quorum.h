@@ -1,9 +1,10 @@
-/* space_quorum.h - the cluster's space budget: a pure function that combines the members' reports
- * of their space into what a majority has.
+/* space_quorum.h - computes how much disk space a majority of the voters has, as a pure function of
+ * the members' reports.
  *
  * A write needs space only on a majority, so one full follower does not stop the cluster.  For
- * example, if the leader has 50 MiB free and its two followers have 0 and 20, then `with_leader`
- * has 20 MiB and `without_leader` has 0. */
+ * example, suppose that the leader has 50 MiB free, and its two followers have 0 and 20 MiB.  A
+ * majority that includes the leader (`with_leader`) then has 20 MiB, and a majority that excludes
+ * it (`without_leader`) has 0. */
 #ifndef NODE_SPACE_SPACE_QUORUM_H
 #define NODE_SPACE_SPACE_QUORUM_H
 
@@ -12,18 +13,20 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Each figure is taken from the majority that is best for that figure.  A voter that has not
+/* The disk space that a majority of the voters has.  Each field of the two reports is computed
+ * separately, from the majority that gives the best value for that field.  A voter that has not
  * reported counts as having no space.  `wanted_bytes` is 0 in both reports. */
 struct space_quorum {
     bool is_known; /* True if a majority of the voters, counting the leader, has reported. */
-    struct space_report with_leader; /* What a majority that includes the leader has. */
-    /* What a majority that excludes the leader has.  If that is more than `with_leader`, another
-     * leader could accept writes that this one cannot. */
+    struct space_report with_leader; /* The space that a majority including the leader has. */
+    /* The space that a majority without the leader has.  If it exceeds `with_leader`, another
+     * leader could accept writes that this leader cannot. */
     struct space_report without_leader;
 };
 
-/* `followers` has the reports of `n_followers` other voters, at most MEMBERS_MAX.  `voters` is the
- * number of all voters, whether they have reported or not. */
+/* Computes how much space a majority of the voters has.  `followers` holds the reports of
+ * `n_followers` voters other than the leader, at most MEMBERS_MAX.  `voters` is the total number of
+ * voters, whether they have reported or not. */
 struct space_quorum space_quorum_of(const struct space_report *leader,
                                     const struct space_report *followers, uint32_t n_followers,
                                     uint32_t voters);

@@ -1,5 +1,6 @@
-/* space_sample.h - the result of a node's latest measurement of its disk space: the stores' own
- * statistics, and the figures of the budget (space_budget.h) that other modules use. */
+/* space_sample.h - the result of a node's latest measurement of its disk space.  It holds the
+ * statistics of the log store and the state store, and the values that space_budget.h derives from
+ * them for other modules. */
 #ifndef NODE_SPACE_SPACE_SAMPLE_H
 #define NODE_SPACE_SPACE_SAMPLE_H
 
@@ -13,20 +14,24 @@
 struct space_sample {
     uint64_t at_ms;
     struct space_report report; /* The figures that this node sends to the other members. */
-    /* Incremented whenever `report` changes in a way that the other members must learn at once. */
+    /* Incremented whenever `report` changes so much that the other members must be told at once. */
     uint32_t changes;
 
     struct log_stats log;
     /* While a flush is in flight, `state.used_bytes` is still the size from before that flush. */
     struct state_stats state;
 
-    /* Unused space that the state's file must own, so that every key can be deleted. */
+    /* The unused space that must stay allocated to the state's file, so that every key can be
+     * deleted even on a full disk. */
     uint64_t reserve_bytes;
-    uint64_t log_free_bytes; /* How much more the log may use to keep old entries for followers. */
-    /* The smallest amount of space that is worth acting on: 64 pages.  A node with less free space
-     * counts as full. */
+    /* How many more bytes the log may use to keep old entries for followers. */
+    uint64_t log_free_bytes;
+    /* The size of 64 pages.  Decisions about disk space ignore smaller amounts, so a node with less
+     * free space than this counts as full. */
     uint64_t step_bytes;
-    bool is_log_short; /* True if the log should drop every entry that the state has flushed. */
+    /* True if the log is short of space.  It should then drop every entry whose changes are already
+     * flushed to the state's file. */
+    bool is_log_short;
     /* True if the state has less than 16,384 pages of free space.  Compacted history and unused
      * snapshots should then be removed at once. */
     bool is_tight;

@@ -1,9 +1,9 @@
 /* discover.c - the network side of --discover, for a node that has no data directory yet.
  *
- * In each round the node resolves the DNS name, and sends GET /raft/whois to every address.  It
- * repeats that until discover_rules.c decides to bootstrap or join a cluster.  Meanwhile it answers
- * the same request from the other nodes, on an event loop of its own, and writes nothing to
- * disk. */
+ * In each round the node resolves the DNS name, and sends GET /raft/whois to every address.  The
+ * rounds continue until discover_rules.c decides to bootstrap or join a cluster.  Meanwhile the
+ * node runs a separate event loop, on which it answers GET /raft/whois from the other nodes.
+ * Nothing is written to disk. */
 #include "discover.h"
 
 #include "../loop.h"
@@ -41,8 +41,8 @@
 
 enum {
     POLL_MS = 10, /* How often we check whether a DNS lookup or the whois requests have finished. */
-    /* The pause between two rounds.  It grows from the minimum to the maximum while nothing
-     * changes. */
+    /* The pause between two rounds of discovery (a DNS lookup and the whois requests).  It grows
+     * from the minimum to the maximum while the results do not change. */
     PAUSE_MIN_MS = 250,
     PAUSE_MAX_MS = 4000,
     REQUEST_TIMEOUT_MS = 2000,
@@ -62,7 +62,8 @@ struct discoverer {
     struct http_server *server;
     struct event *sigterm, *sigint;
     bool ending;
-    /* The DNS lookup in progress.  It becomes NULL when the result is in `query`. */
+    /* The DNS lookup in progress.  It is reset to NULL once the lookup's result has been stored in
+     * `query`. */
     struct lookup *lookup;
     struct discover_query query;
     struct discovery discovery;
@@ -245,8 +246,8 @@ static bool log_reason(struct discoverer *discoverer, const char *why)
     return fresh;
 }
 
-/* Returns true if this node is waiting for other nodes to create a new cluster with.  That requires
- * --expect, and that no member of an existing cluster has answered. */
+/* Returns true if this node is waiting for other nodes in order to create a new cluster with them.
+ * That is the case if --expect is set, and no member of an existing cluster has answered. */
 static bool awaits_first_members(const struct discoverer *discoverer)
 {
     for (uint32_t i = 0; i < discoverer->round.n; i++)
@@ -267,8 +268,8 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
         }
         if (verdict != DISCOVERY_WAIT)
             return verdict;
-        /* Report readiness to systemd now.  A script may start the other nodes only after this one
-         * is ready. */
+        /* Tell systemd that the node is ready, although it is still waiting for the other members.
+         * A script might not start those members until this node is ready. */
         if (awaits_first_members(discoverer))
             systemd_ready();
         bool is_new_reason = log_reason(discoverer, why);
@@ -321,7 +322,8 @@ static struct discoverer *open_discoverer(const struct process *process, char *w
     return NULL;
 }
 
-/* Fills `peers` with the other nodes of the agreed set, as if they had been given in --peers. */
+/* Fills `peers` with the other nodes that have agreed to form the cluster, as if they had been
+ * given in --peers. */
 static void list_peers(const struct discovery *discovery, struct address_list *peers)
 {
     for (uint32_t i = 0; i < discovery->ready.n; i++) {

@@ -8,27 +8,30 @@
  * at first.  It is *ready* for a set of raft addresses once it has offered to bootstrap with
  * exactly those nodes.  It is a *member*, for good, once it has a data directory.
  *
- *   1. A node becomes ready for a set S of N = --expect nodes, itself included, when two lookups in
- *      a row return the same N addresses, and none of those nodes is a member.  It also becomes
- *      ready, regardless of DNS, when a member reports that its cluster began with S and that this
- *      node has never started.
- *   2. A node bootstraps with S when it is ready for S and, in a round that began after that, every
- *      other node of S reports being ready for S, or a member of a cluster that began with S.
- *   3. To switch to another set or to join a cluster, a node first stops being ready for S.  It
- *      then waits until enough nodes of S, itself included, report being neither ready for S nor
- *      members of it, so that the remaining nodes are not a majority of S.
+ *     1. A node becomes ready for a set S of N = --expect nodes, itself included, when two
+ *        lookups in a row return the same N addresses, and none of those nodes is a member.  It
+ *        also becomes ready, regardless of DNS, when a member reports that its cluster began with
+ *        S and that this node has never started.
+ *     2. Once a node is ready for S, it asks all other nodes of S for their states again.  It
+ *        bootstraps with S if, in one round of questions, each of them is either ready for S or a
+ *        member of a cluster that began with S.
+ *     3. To switch to another set or to join a cluster, a node first stops being ready for S.  A
+ *        node is *out* of S if it reports being neither ready for S nor a member of S's cluster.
+ *        The node waits until so many nodes are out, itself included, that the rest are not a
+ *        majority of S.
  *
  * Why this is safe: a cluster's id is the hash of its initial set, nodes of different clusters
  * refuse each other, and each node creates only one directory.  So the cluster of a set works only
- * once a majority of the set has bootstrapped with it.  Suppose that the sets S and T share the
- * node X, and that both clusters work.  By rule 2, X was ready for both, say for S first.  By rule
- * 3, after X stopped being ready for S, it heard that a group M of nodes was not ready for S, where
- * M intersects every majority of S.  So a node of M must have bootstrapped with S later.  By rule
- * 2, that node had to become ready again and then ask X, but X was no longer ready for S.  If X
- * returns to S, the same argument applies to T.
+ * once a majority of the set has bootstrapped with it.
+ *
+ * Suppose that the sets S and T share the node X, and that both clusters work.  By rule 2, X was
+ * ready for both, say for S first.  By rule 3, X then left S and heard that a group of nodes was
+ * out of S.  That group overlaps every majority of S, so one of its nodes, Y, must have
+ * bootstrapped with S later.  By rule 2, Y had to become ready for S and then ask X.  But X was no
+ * longer ready for S, which is a contradiction.  If X returns to S, the same argument applies to T.
  *
  * If a node of a set is gone for good, the others give up that set by rule 3 when DNS returns a new
- * one.  There are two limitations.  A restarted process forgets which set it was ready for.  And
+ * set.  There are two limitations.  A restarted process forgets which set it was ready for.  And
  * groups of nodes that never see a common node in DNS form separate clusters. */
 #include "discover_rules.h"
 
@@ -75,8 +78,9 @@ static bool is_self(const struct discovery *discovery, const struct whois_reply 
     return reply->kind == WHOIS_WAITING && reply->nonce == discovery->nonce;
 }
 
-/* Returns true if the node that sent `reply` is ready to bootstrap with `set`, or is a member of
- * the cluster that began with `set`. */
+/* `set` holds the addresses of a cluster's initial members.  Returns true if the node that sent
+ * `reply` is ready to bootstrap a cluster with those members, or already belongs to the cluster
+ * that began with them. */
 static bool is_committed_to(const struct whois_reply *reply, const struct address_list *set)
 {
     raft_id ids[MEMBERS_MAX];
@@ -148,9 +152,9 @@ static bool may_leave_set(const struct discovery *discovery, const struct round 
 
 /* ---- rule 1: choose the set of nodes to bootstrap with */
 
-/* Returns true if an existing cluster counts this node among its initial members, and still waits
- * for its first start.  `out` then receives those initial members.  Returns false if any member
- * reports that this node has started before. */
+/* Returns true if an existing cluster lists this node as an initial member, and is still waiting
+ * for this node to start for the first time.  `out` then receives the cluster's initial members.
+ * Returns false if any member reports that this node has started before. */
 static bool is_awaited(const struct discovery *discovery, const struct round *round,
                        struct address_list *out)
 {
@@ -175,9 +179,10 @@ static bool any_member(const struct round *round)
     return false;
 }
 
-/* Returns true if every address from DNS belongs to a different node without a cluster, all of them
- * have our --expect, and this node is one of them.  `out` then receives their sorted raft
- * addresses.  Otherwise `why` says what is wrong. */
+/* Returns true if the addresses from DNS can form a new cluster.  Each address must lead to a
+ * distinct node that has no cluster yet and has the same --expect as this node.  This node must be
+ * among them.  On success, `out` receives the nodes' raft addresses, sorted.  Otherwise `why` says
+ * what is wrong. */
 static bool all_wait(const struct discovery *discovery, const struct round *round,
                      struct address_list *out, char *why)
 {
@@ -207,9 +212,10 @@ static bool all_wait(const struct discovery *discovery, const struct round *roun
     return self;
 }
 
-/* Stores in `out` the nodes that this round suggests as the initial members.  `is_confirmed` says
- * whether the previous lookup returned the same addresses.  If there is no complete and confirmed
- * set yet, leaves `out` empty, and writes the reason to `why`. */
+/* Stores in `out` the initial members of a new cluster, as found by this round of discovery.
+ * `is_confirmed` is true if the previous DNS lookup returned the same addresses as this round's.
+ * If the set is incomplete or not yet confirmed, leaves `out` empty, and writes the reason to
+ * `why`. */
 static void wanted_set(const struct discovery *discovery, const struct round *round,
                        bool is_confirmed, struct address_list *out, char *why)
 {
@@ -247,7 +253,8 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct whois_reply *reply = &round->replies[i];
-        /* An address that did not answer may belong to a node of our set, so keep asking it. */
+        /* An address that did not answer may belong to one of the nodes with which this node has
+         * offered to form a cluster (`ready` or `left`).  So keep asking that address. */
         bool silent = reply->kind == WHOIS_NONE && discovery->ready.n + discovery->left.n > 0;
         if (silent || has(&discovery->ready, reply->raft_addr) ||
             has(&discovery->left, reply->raft_addr))
@@ -270,7 +277,8 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
         if (want.n == 0 && ready->n == 0)
             snprintf(why, WHY_MAX, "%s", reason);
         if (want.n == 0)
-            /* If this node is already ready for a set, it stays ready.  It withdraws only in favour
+            /* This round found no complete set of initial members.  If this node has already
+             * announced a set in `ready`, the announcement stands.  It is withdrawn only in favour
              * of another complete set, or of an existing cluster. */
             return DISCOVERY_WAIT;
     }

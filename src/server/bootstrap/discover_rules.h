@@ -28,20 +28,23 @@ struct whois_reply {
      * node recognize its own answer. */
     uint64_t nonce;
     uint64_t cluster; /* Only for WHOIS_MEMBER: the id of the node's cluster. */
-    uint32_t expect;  /* Only for WHOIS_WAITING: the node's --expect, or 0 if it has none. */
-    /* The raft addresses of a cluster's initial members.  A member reports those with which its
-     * cluster began.  A waiting node reports those with which it is ready to bootstrap, if any. */
+    /* Only for WHOIS_WAITING: the value of the answering node's --expect flag, or 0 if the flag was
+     * not given. */
+    uint32_t expect;
+    /* The raft addresses of a cluster's initial members.  With WHOIS_MEMBER, this is the list that
+     * the node's cluster began with.  With WHOIS_WAITING, it is the list that the node is ready to
+     * bootstrap with, if any. */
     struct address_list set;
     /* Only for WHOIS_MEMBER: true if the asking node is one of the cluster's initial members, and
-     * the cluster still waits for its first start. */
+     * the cluster is still waiting for that node to start for the first time. */
     bool vacant;
 };
 
 enum { REPLIES_MAX = 2 * CONTACTS_MAX };
 
 /* The results of one round of discovery: the addresses that DNS returned (`seen`), and the `n`
- * replies to GET /raft/whois.  The rules rely on all of these requests having been sent after the
- * previous round's decision. */
+ * replies to GET /raft/whois.  The caller must have sent all of the round's requests after the
+ * previous round was decided, because the decision rules rely on that. */
 struct round {
     struct contacts seen;
     uint32_t n;
@@ -53,11 +56,11 @@ struct discovery {
     const char *raft_addr;
     uint64_t nonce;
     uint32_t expect; /* The value of --expect.  With 0, the node only joins an existing cluster. */
-    /* The nodes with which this node is ready to bootstrap, or an empty list.  It announces them in
-     * its whois replies. */
+    /* The nodes with which this node is ready to form a new cluster, or an empty list.  This node
+     * announces the list in its replies to GET /raft/whois. */
     struct address_list ready;
-    /* A set that this node announced as `ready` earlier, and has withdrawn.  The other nodes of
-     * that set may still act on the old announcement. */
+    /* An earlier value of `ready`, which this node announced and then withdrew.  The other nodes in
+     * this list may still act on the old announcement. */
     struct address_list left;
     /* The addresses that DNS returned in the previous round, if `has_previous` is set. */
     struct contacts before;
@@ -70,7 +73,7 @@ struct discovery {
 enum discovery_verdict {
     DISCOVERY_WAIT,      /* Run another round.  `why` says what is missing. */
     DISCOVERY_BOOTSTRAP, /* Create a cluster with discovery->ready as its initial members. */
-    DISCOVERY_JOIN,      /* Join the cluster of the nodes that answered as members. */
+    DISCOVERY_JOIN,      /* Join the existing cluster that some of the answering nodes belong to. */
 };
 
 /* Decides from the results of `round` what this node does next, and updates `discovery`.  If the

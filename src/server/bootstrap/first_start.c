@@ -102,10 +102,10 @@ static void take_settings(struct process *process)
     random_bytes(config->secret, sizeof config->secret);
 }
 
-/* Takes the member addresses that were stored with the node's identity.  They are needed if the
- * node crashed before it stored a Raft configuration.  For a node that joined, they become the
- * addresses to ask again.  For a node that bootstrapped the cluster, they are the initial
- * members. */
+/* Loads the member addresses that were stored with the node's identity.  They are needed if the
+ * node crashed before it stored a Raft configuration.  A node that was joining a cluster sends its
+ * join request to these addresses again.  A node that was bootstrapping a cluster uses them as the
+ * initial members. */
 static void use_stored_members(struct process *process)
 {
     struct identity *identity = &process->config.identity;
@@ -126,10 +126,11 @@ static void use_stored_members(struct process *process)
     }
 }
 
-/* Empties a data directory whose node has never voted or stored an entry, if the flags now ask for
- * a different cluster.  So an operator can correct a mistyped --peers, or switch to --join.  An
- * unused directory is also emptied if a witness is involved, because a witness gets its cluster id
- * from its peers, and they may have been restored from a backup since.
+/* Empties an unused data directory, whose node has never voted or stored an entry, in two cases:
+ *   - The flags now ask for a different cluster.  This lets an operator correct a mistyped
+ *     --peers, or switch to --join.
+ *   - The node was or will be a witness.  A witness gets its cluster id from its peers, and that
+ *     id changes if the peers are restored from a backup.
  *
  * Sets *cleared if the directory was emptied.  On failure, returns false with a message in
  * `why`. */
@@ -176,8 +177,8 @@ static bool refuse_other_kind(const struct process *process, const char *path, c
 
 /* Reads the node's identity from its data directory, which takes precedence over --peers.  If there
  * is no directory, notes whether the node must join or discover a cluster.  Sets *known to false if
- * neither applies, so that the node has to bootstrap a new cluster.  On failure, returns false with
- * a message in `why`, and may set *cause. */
+ * the node has no directory, no --join and no --discover; it must then bootstrap a new cluster.  On
+ * failure, returns false with a message in `why`, and may set *cause. */
 static bool find_identity(struct process *process, bool *known, enum err *cause, char *why)
 {
     const struct options *options = &process->options;

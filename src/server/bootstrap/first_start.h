@@ -1,5 +1,5 @@
-/* first_start.h - works out which node of which cluster this process is: from the data directory
- * if there is one, and otherwise from the options. */
+/* first_start.h - determines this node's identity and its cluster.  They come from the data
+ * directory if one exists, and otherwise from the options. */
 #ifndef SERVER_BOOTSTRAP_FIRST_START_H
 #define SERVER_BOOTSTRAP_FIRST_START_H
 
@@ -24,8 +24,8 @@ enum err server_find_identity(struct process *process, char *why);
  * bytes). */
 bool server_bootstrap(struct process *process, char *why);
 
-/* Copies those options to the node's `config` that can change without a restart.  It is called
- * at the start and after each reload. */
+/* Copies the options that can change without a restart into the node's `config`.  Called at
+ * start-up and after each reload. */
 void server_live_settings(const struct options *options, struct node_config *config);
 
 #endif

@@ -1,19 +1,19 @@
-/* former_data.c - searches around a missing data directory for data that the node was probably
- * meant to use.  former_data.h explains why.
+/* former_data.c - when the data directory is missing, searches nearby for data that the node was
+ * probably meant to use.  former_data.h explains why.
  *
  * With --data-dir=DIR --id=NAME, these places are examined:
  *
- *     DIR/NAME                     an unfinished restore or join, and data that was set aside in it
- *     DIR/OTHER                    this node under another name, or moved aside
- *     DIR, DIR/../NAME             --data-dir is one level too deep
- *     DIR/OTHER/NAME               --data-dir is one level too high
- *     DIR.SUFFIX/NAME              all of DIR was moved aside, for example to DIR.old
+ *   DIR/NAME                     an unfinished restore or join, and data that was set aside in it
+ *   DIR/OTHER                    this node under another name, or moved aside
+ *   DIR, DIR/../NAME             --data-dir is one level too deep
+ *   DIR/OTHER/NAME               --data-dir is one level too high
+ *   DIR.SUFFIX/NAME              all of DIR was moved aside, for example to DIR.old
  *
  * Other nodes may share DIR.  Their directories are ignored if those nodes are running, or are
  * listed in --peers.
  *
- * With --storage=memory only DIR/NAME is examined.  Such a node is meant to start empty, but it
- * should not take the place of a node that has data. */
+ * With --storage=memory only DIR/NAME is examined.  A node in memory is meant to start empty, but
+ * it should not take the place of a node that has data. */
 #include "former_data.h"
 
 #include <holdfast/data_directory.h>
@@ -34,12 +34,13 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The kinds of evidence for former data.  Only one finding is reported.  A later value in this list
- * is more likely to concern this node, and so takes precedence. */
+/* The kinds of evidence that a node without a data directory has had data before.  Only one finding
+ * is reported.  Kinds further down this list take precedence, because they are more likely to
+ * concern this node. */
 enum trace {
     TRACE_NONE,
-    /* The directory of a stopped node that is not in --peers.  It may be this node's, from a time
-     * when it had another name and address. */
+    /* The directory of a stopped node that is not in --peers.  It may have belonged to this node
+     * under an earlier name and address. */
     TRACE_UNKNOWN_NODE,
     TRACE_ETCD,
     /* A state or log under another name in the node's own directory, such as state.old. */
@@ -55,7 +56,8 @@ enum trace {
 /* What we could read about the node that owns a directory.  `name` and `raft_addr` are "" if they
  * could not be read from its log. */
 struct stored_node {
-    /* True if there is a log or a state, even a damaged one, or an unfinished restore. */
+    /* True if the directory contains a log or a state, even a damaged one, or if it contains an
+     * unfinished restore. */
     bool has_data;
     bool is_running;
     bool is_witness;
@@ -68,8 +70,8 @@ struct search {
     const struct options *options;
     const struct node_config *config;
     char own_path[DATA_PATH_MAX];
-    /* The strongest evidence of former data so far.  `path` says where it was found, and `node`
-     * describes the node there. */
+    /* The strongest evidence so far of existing data that this node was meant to use.  `path` is
+     * where the evidence was found, and `node` describes the node that owns that directory. */
     enum trace trace;
     char path[PATH_MAX];
     struct stored_node node;
@@ -142,8 +144,9 @@ static enum trace judge_node(const struct stored_node *node, const struct node_c
     if (strcmp(node->name, config->identity.name) == 0 ||
         strcmp(node->raft_addr, config->identity.raft_addr) == 0)
         return TRACE_FORMER_SELF;
-    /* The directory of one of our --peers is harmless.  That peer has data, so it will refuse to
-     * form a new, empty cluster with this node. */
+    /* If the data directory that was found belongs to one of our --peers, it is no cause for
+     * concern.  That peer has data, so it will refuse to form a new, empty cluster with this
+     * node. */
     return is_first_member(config, node->raft_addr) ? TRACE_NONE : TRACE_UNKNOWN_NODE;
 }
 
@@ -189,17 +192,18 @@ static void examine_entries(struct search *search, const char *folder, examine_f
     free(entries);
 }
 
-/* Returns true for the entries of the node's own directory that this search may skip.  "log" and
- * "state" are checked when the directory is opened.  "creating" and "state.empty" are left by an
- * interrupted creation of an empty node or state, unless a marker file shows an unfinished restore
- * or join. */
+/* Returns true if this search may skip the entry `name` of the node's own directory.  "log" and
+ * "state" are checked later, when the directory is opened.  "creating" and "state.empty" remain if
+ * the creation of an empty node or state was interrupted.  An unfinished restore or join may leave
+ * them too, but is recognised by its marker file. */
 static bool is_handled_by_storage(const char *name)
 {
     return strcmp(name, "log") == 0 || strcmp(name, "state") == 0 ||
            strcmp(name, "creating") == 0 || strcmp(name, "state.empty") == 0;
 }
 
-/* Looks for former data in one entry of the node's own data directory. */
+/* Checks whether the file or folder `name`, in the node's own data directory, shows that the node
+ * has had data before. */
 static void examine_own_entry(struct search *search, const char *path, const char *name)
 {
     if (strcmp(name, RESTORING_FILE) == 0)
@@ -210,8 +214,8 @@ static void examine_own_entry(struct search *search, const char *path, const cha
         note_trace(search, TRACE_LEFTOVER, path);
 }
 
-/* Looks for former data in one entry of --data-dir.  The entry may be this node's directory under
- * another name, or may contain this node's directory. */
+/* Looks for this node's old data in `path`, an entry of --data-dir.  The entry may be the node's
+ * directory under another name, or the parent of the node's directory. */
 static void examine_sibling(struct search *search, const char *path, const char *name)
 {
     char deeper[PATH_MAX];
@@ -221,8 +225,8 @@ static void examine_sibling(struct search *search, const char *path, const char 
         examine_node(search, deeper);
 }
 
-/* Looks at one entry in the parent of --data-dir.  If it is a renamed copy of --data-dir, such as
- * data.old, examines this node's directory in it. */
+/* Checks whether `name`, an entry in the parent directory of --data-dir, looks like a renamed copy
+ * of --data-dir, such as data.old.  If so, examines this node's subdirectory in that copy. */
 static void examine_renamed_data_dir(struct search *search, const char *path, const char *name)
 {
     char copy[PATH_MAX], inside[PATH_MAX];
@@ -273,8 +277,9 @@ static char *remove_command(const char *path)
     return command;
 }
 
-/* Returns the shell command after which the node would create an empty cluster despite the finding.
- * Returns NULL if the operator has to choose another --data-dir instead. */
+/* `search` has found traces of earlier data, which keep the node from creating an empty cluster.
+ * Returns the shell command that gets those traces out of the way.  Returns NULL if the operator
+ * has to choose another --data-dir instead. */
 static char *command_to_start_empty(const struct search *search)
 {
     if (search->trace == TRACE_ETCD || search->trace == TRACE_DATA_DIR_IS_NODE)

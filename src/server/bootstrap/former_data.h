@@ -17,12 +17,14 @@
 #include <holdfast/node.h>
 #include <holdfast/options.h>
 
-/* Searches the disk for former data of a node that is about to create a new cluster with the
- * members in `config`.  Changes nothing.  Returns OK if there is none, ERR_LOCKED if a restore is
- * unfinished and may still be running, and ERR_FOREIGN for any other trace of data.
+/* Call before a node creates a new cluster with the members in `config`.  Searches the disk for
+ * earlier data that the node may have been meant to use, and changes nothing.  Returns OK if there
+ * is none, ERR_LOCKED if a restore is unfinished and may still be running, and ERR_FOREIGN for any
+ * other trace of data.
  *
- * After an error, `why` (WHY_MAX bytes) has a message.  *give_up is then a shell command that
- * allows an empty cluster, which the caller frees, or NULL if there is no such command. */
+ * After an error, `why` (WHY_MAX bytes) has a message.  *give_up is then a shell command with which
+ * the operator can allow an empty cluster anyway, or NULL if there is no such command.  The caller
+ * frees *give_up. */
 MUST_CHECK enum err former_data_check(const struct options *options,
                                       const struct node_config *config, char *why, char **give_up);
 

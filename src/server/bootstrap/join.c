@@ -112,9 +112,9 @@ static bool read_response(struct process *process, struct slice text)
         if (good)
             config->n_members++;
     }
-    /* Record the addresses of the current members in the identity, as many as fit.  They are not
-     * the Raft configuration.  The node only logs them, and asks them if it has to repeat the
-     * join. */
+    /* Record as many of the current members' addresses as fit in `identity.members`.  This list is
+     * not the Raft configuration.  The node uses it only for log messages, and to contact the
+     * members if it has to join again. */
     char *out = config->identity.members;
     size_t used = (size_t)snprintf(out, META_TEXT_MAX, "%s", JOINED);
     size_t first = used;
@@ -132,8 +132,9 @@ static bool read_response(struct process *process, struct slice text)
 
 /* ---- retrying until a member accepts or refuses */
 
-/* The error in a member's response to the request to join.  `code` and `hint` are "" if the
- * response had none.  `failure` says why no response arrived, if none did. */
+/* The reason why a request to join has failed.  `code`, `message` and `hint` come from the member's
+ * error response; `code` and `hint` are "" if it had none.  If no response arrived, `failure` says
+ * why. */
 struct refusal {
     char code[64], message[320], hint[240];
     enum http_client_failure failure;
@@ -160,9 +161,9 @@ static void read_refusal(const struct http_client_response *response, struct ref
     cJSON_Delete(json);
 }
 
-/* Returns true if retrying the request to join is pointless.  "no_such_member" means that the
- * member in --replace is unknown.  The answering node may just lag behind, so that error is counted
- * in *unknown, and is final only after several tries. */
+/* Returns true if retrying the request to join is pointless.  The error "no_such_member" means that
+ * the member named in --replace is unknown.  The node that answered may merely be lagging, so that
+ * error is final only after several tries.  *unknown counts those tries. */
 static bool is_final(const struct refusal *refusal, unsigned *unknown)
 {
     static const char *const codes[] = { "bad_request", "member_exists", "too_large",
@@ -292,8 +293,8 @@ bool server_join(struct process *process, char *why)
 
 /* ---- a witness (a voter without data) that is an initial member asks for its cluster's id */
 
-/* Returns true if the node that sent `whois` is still bootstrapping, with the same initial members
- * as this node. */
+/* Returns true if `whois`, a peer's response to GET /raft/whois, shows that the peer is still
+ * bootstrapping, with the same initial members as this node. */
 static bool awaits_same_members(const cJSON *whois, const struct identity *identity)
 {
     char members[META_TEXT_MAX] = "";
@@ -306,9 +307,10 @@ static bool awaits_same_members(const cJSON *whois, const struct identity *ident
     return tree_is_true(whois, "bootstrapping") && strcmp(members, identity->members) == 0;
 }
 
-/* The witness adopts a peer's cluster id only if that peer is bootstrapping with the same members.
- * Otherwise the witness keeps the id that it computed from its own flags.  If that id is wrong, its
- * peers refuse it later, as they would any other node. */
+/* A new witness asks its peers for the cluster id.  It adopts a peer's id only if that peer is
+ * bootstrapping with the same members.  Otherwise the witness keeps the id that it has computed
+ * from its own flags.  If that id is wrong, the peers refuse the witness later, like any node of
+ * another cluster. */
 void server_ask_cluster_id(struct process *process)
 {
     const struct address_list *peers = &process->options.peers;
@@ -335,8 +337,8 @@ void server_ask_cluster_id(struct process *process)
         }
         if (cluster != 0)
             break;
-        /* No peer has answered.  Report readiness to systemd, because a script may start the peers
-         * only after this node is ready. */
+        /* Once every peer has been tried without success, tell systemd that this node is ready
+         * anyway.  A startup script may be waiting for that before it starts the peers. */
         if (tries + 1 >= peers->n)
             systemd_ready();
         question_pause(&question, RETRY_MS / peers->n);

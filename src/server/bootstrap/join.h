@@ -1,5 +1,5 @@
-/* join.h - asks an existing cluster to admit this node.  The functions that ask block, and run
- * before the main event loop does. */
+/* join.h - asks an existing cluster to admit this node.  The network requests are blocking, and are
+ * made before the main event loop starts. */
 #ifndef SERVER_BOOTSTRAP_JOIN_H
 #define SERVER_BOOTSTRAP_JOIN_H
 
@@ -13,9 +13,9 @@ struct process;
  * good, returns false with a message in `why` (WHY_MAX bytes). */
 bool server_join(struct process *process, char *why);
 
-/* For a new witness (a voter without data) with --peers: waits until one of the peers answers,
- * and adopts its cluster id.  The witness cannot compute that id itself, because the id of a
- * restored cluster depends on the backup. */
+/* Waits until one of the nodes in --peers answers, and adopts that node's cluster id.  Only a new
+ * witness (a voter without data) needs this.  A witness cannot compute the id itself, because the
+ * id of a restored cluster depends on the backup. */
 void server_ask_cluster_id(struct process *process);
 
 /* Returns true if the node with this identity has joined an existing cluster, and false if it

@@ -52,18 +52,20 @@ enum {
      * second. */
     SILENT_MS = 3000,
     LOG_AGAIN_ROUNDS = 10,
-    /* One request for each member, and for each address from --join, --peers and DNS. */
+    /* Allows one request for each member, and one for each address from --join, --peers and DNS. */
     REQUESTS_MAX = 3 * MEMBERS_MAX + CONTACTS_MAX,
 };
 
 struct locator {
     struct process *process;
     struct event *timer;
-    /* `round` counts the rounds of whois requests.  The warning about a moved member's certificate
-     * is suppressed until round `log_from_round`. */
+    /* The locator asks other nodes who they are (GET /raft/whois) in rounds, which `round` counts.
+     * The warning that a moved member has an unsuitable certificate is not repeated before round
+     * `log_from_round`. */
     unsigned round, log_from_round;
-    /* The node's state when the timer last fired: whether it waits for the initial members of a new
-     * cluster, or else lacks a leader. */
+    /* The node's state when the timer last fired.  `bootstrapping` is true if the node was waiting
+     * for the initial members of a new cluster.  `seeks_leader` is true if it had no leader and was
+     * not bootstrapping. */
     bool bootstrapping, seeks_leader;
     struct lookup *lookup; /* The DNS lookup for --discover that is in progress, or NULL. */
     struct locate_request {
@@ -73,8 +75,8 @@ struct locator {
         char contact[ADDRESS_MAX + 1];
         /* Selects which cluster key to try, if there are several. */
         unsigned key;
-        /* If the node at `contact` has handed us its request to join, this number must accompany
-         * the answer (question.h). */
+        /* If the node at `contact` has handed us its request to join, this is the number that
+         * identifies the request.  It must be sent back with the answer (question.h). */
         uint64_t ticket;
     } requests[REQUESTS_MAX];
 };
@@ -104,9 +106,9 @@ static bool is_accounted_for(const struct node *node, const char *contact)
     return false;
 }
 
-/* Handles an answer in which the member `id` reports `raft_addr` as its address.  If the member is
- * silent at its old address, switches to the new one.  The answering node's certificate must name
- * both the old and the new host, or any node could pose as a member that has moved. */
+/* Handles a /raft/whois response that says member `id` is now at `raft_addr`.  Switches to the new
+ * address if the member does not respond at its old one.  The responder's certificate must name
+ * both the old and the new host.  Otherwise any node could pose as a member that has moved. */
 static void note_address(struct locator *locator, struct bufferevent *connection, raft_id id,
                          const char *raft_addr)
 {
@@ -147,8 +149,8 @@ static void on_answer_sent(void *arg, const struct http_client_response *respons
     request->client = NULL;
 }
 
-/* Called when this node's own raft port has answered the new node's relayed request.  Delivers that
- * answer to the new node. */
+/* This node has fetched a request from a new node, and passed it to its own raft port.  This
+ * callback receives the response, and delivers it to the new node. */
 static void on_answered(void *arg, const struct http_client_response *response)
 {
     struct locate_request *request = arg;
@@ -167,9 +169,10 @@ static void on_answered(void *arg, const struct http_client_response *response)
     request->client = http_client_start(process->loop.base, &answer, on_answer_sent, request);
 }
 
-/* Sends the request to join in `join` to `address`, or GET /raft/whois if `join` is empty.  A
- * header names this node's raft address, so that a new node can tell which member is asking.  The
- * host name in the server's certificate is not checked here, so `done` has to do that. */
+/* Sends a request to `address`: a request to join with the body `join`, or GET /raft/whois if
+ * `join` is empty.  A header names this node's raft address, so that the receiver can tell which
+ * member is asking.  The callback `done` must check the host name in the server's certificate,
+ * because this function does not. */
 static void send_question(struct locate_request *slot, const char *address, struct slice join,
                           http_client_fn *done)
 {
@@ -184,9 +187,9 @@ static void send_question(struct locate_request *slot, const char *address, stru
     slot->client = http_client_start(process->loop.base, &request, done, slot);
 }
 
-/* Forwards the request that a new node has handed us to this node's own raft port.  The handler
- * there cannot see the new node's certificate.  So check here that the certificate names the raft
- * address with which the node wants to join. */
+/* A new node has handed this node a request.  Forwards the request to this node's own raft port.
+ * The handler on that port cannot see the new node's certificate, so this function checks that the
+ * certificate names the raft address with which the new node wants to join. */
 static void relay_question(struct locate_request *request, struct bufferevent *connection,
                            const char *join)
 {
@@ -200,9 +203,9 @@ static void relay_question(struct locate_request *request, struct bufferevent *c
 
 /* ---- another cluster at a voter's address */
 
-/* Checks whether the answer `whois` comes from another cluster that has taken over the address of
- * one of our voters.  If so, tells that cluster that this node still has the earlier data, and
- * returns true. */
+/* `whois` is the identity that the node at a voter's address has reported.  Checks whether that
+ * node belongs to another cluster, which has taken over the address.  If so, tells the other
+ * cluster that this node still has the data of the earlier cluster, and returns true. */
 static bool notify_if_rival(struct locate_request *request, struct bufferevent *connection,
                             const cJSON *whois)
 {
@@ -237,7 +240,8 @@ static void on_reply(void *arg, const struct http_client_response *response)
     if (join != NULL && answer_id(json, "ticket", &request->ticket)) {
         relay_question(request, response->connection, join);
     } else if (notify_if_rival(request, response->connection, json)) {
-        /* Ignore the rest of the answer.  The other cluster may have the same id as ours, but its
+        /* The answer comes from another cluster that has taken over the address of one of our
+         * voters, so ignore the rest of it.  That cluster may have the same id as ours, but its
          * members and addresses are not ours. */
     } else if (!locator->bootstrapping && answer_id(json, "cluster_id", &cluster) &&
                answer_id(json, "id", &id) &&

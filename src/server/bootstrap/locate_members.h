@@ -6,10 +6,12 @@
 struct locator;
 struct process;
 
-/* Starts the timer that searches for silent members, and stores its state in process->locator. */
+/* Starts the timer that searches for members that have gone silent.  Stores the search's state in
+ * process->locator. */
 void server_locator_start(struct process *process);
 
-/* Cancels the search's timer and requests, and frees `locator`, which may be NULL. */
+/* Stops the search for silent members: cancels its timer and its pending requests, and frees
+ * `locator`, which may be NULL. */
 void server_locator_free(struct locator *locator);
 
 #endif

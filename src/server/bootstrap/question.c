@@ -98,9 +98,9 @@ bool certificate_names(struct bufferevent *connection, const char *address)
 
 /* ---- serving a member that connects to this node to fetch its request */
 
-/* Returns true if `request` comes from one of the members that this node wants to ask.  An
- * unrelated cluster may still list this node's address and connect to it, and must not get the
- * request to join. */
+/* Returns true if `request` comes from one of the members that this node is asking to join.  An
+ * unrelated cluster may still list this node's address and connect to it.  That cluster must not be
+ * given this node's join request. */
 static bool is_from_member(const struct question *question, struct http_request *request)
 {
     const char *sender = http_request_header(request, RAFT_ADDR_HEADER);

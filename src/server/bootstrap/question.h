@@ -26,8 +26,8 @@
 
 #define QUESTION_STATUS_HEADER "Holdfast-Status"
 
-/* A request that a new node wants a member to answer, and the state of the attempts to deliver
- * it. */
+/* A request that a new node wants a cluster member to answer.  The struct also tracks the attempts
+ * to deliver the request. */
 struct question {
     const struct process *process;
     /* The raft addresses of the members that may connect to this node and fetch the request. */
@@ -36,34 +36,36 @@ struct question {
      * instead. */
     struct slice join;
     struct event_base *base;
-    /* Listens on the raft port for members that fetch the request.  It is NULL until an attempt to
-     * connect to a member has failed. */
+    /* If this node cannot connect to a member, it listens on its raft port, so that a member can
+     * connect to it and fetch the request.  `server` is that listener.  It is NULL until a
+     * connection attempt has failed. */
     struct http_server *server;
     struct http_client *client; /* The outgoing request in progress, or NULL. */
-    /* A random number that a member receives with the request, and must send back with the answer.
-     * It keeps others from forging an answer. */
+    /* A random number that a member receives when it fetches this node's request, and must send
+     * back with the answer.  It keeps others from forging an answer. */
     uint64_t ticket;
     /* The member's answer.  Its `body` is NULL until an answer has arrived. */
     struct http_client_response response;
 };
 
-/* Prepares a request to one of `members`.  `join` is the body of a request to join, or empty to ask
- * for the cluster's id.  All arguments must stay valid until question_fini. */
+/* Prepares a request that will be sent to one of `members`.  For a request to join the cluster,
+ * `join` is the body.  If `join` is empty, the request asks for the cluster's id instead.  All
+ * arguments must stay valid until question_fini. */
 void question_init(struct question *question, const struct process *process,
                    const struct address_list *members, struct slice join);
 void question_fini(struct question *question);
-/* Sends the request to the member at `address`, and blocks until the attempt has ended.  If a
- * member has meanwhile fetched and answered the request, returns that answer instead.  `key`
- * selects which cluster key to try, if there are several.  The caller releases out->body, which is
- * never NULL. */
+/* Sends the request to the member at `address`, and blocks until the attempt has ended.  Members
+ * can also connect to this node and fetch the request.  If one has answered that way in the
+ * meantime, `out` gets that answer instead.  `key` selects which cluster key to try, if there are
+ * several.  The caller releases out->body, which is never NULL. */
 void question_ask(struct question *question, unsigned key, const char *address,
                   struct http_client_response *out);
-/* Waits `ms` between two attempts.  Meanwhile members can fetch the request, and their answer ends
- * the wait early. */
+/* Waits `ms` milliseconds between two attempts to send the request.  Meanwhile a member may connect
+ * to this node and fetch the request.  If that member delivers an answer, the wait ends early. */
 void question_pause(struct question *question, uint32_t ms);
 
-/* Builds an HTTP request for the raft port at `address`: POST /cluster/members with the body
- * `join`, or GET /raft/whois if `join` is empty. */
+/* Builds an HTTP request for the raft port at `address`.  If `join` is empty, the request is GET
+ * /raft/whois.  Otherwise it is POST /cluster/members, with `join` as its body. */
 struct http_client_request question_request(struct tls *tls, unsigned key, const char *address,
                                             struct slice join);
 /* Starts a small HTTP server on the raft port, for a node that has not joined a cluster yet.

@@ -16,7 +16,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The limit is generous, so that a later release can add JSON fields to the request. */
+/* The size limit of the body of POST /raft/survivor.  It is generous, so that a later release can
+ * add JSON fields. */
 enum { NOTICE_BYTES_MAX = 8 * 1024 };
 
 static bool read_occupant(const cJSON *whois, const char *contact, struct occupant *out)
@@ -29,10 +30,10 @@ static bool read_occupant(const cJSON *whois, const char *contact, struct occupa
            answer_id(whois, "incarnation", &out->incarnation);
 }
 
-/* Stores the absolute path of this node's data directory in `survivor`, or "" if there is none or
- * it is too long.  `holdfast doctor` puts the path into commands, which may be pasted in any
- * working directory.  Only the parent is resolved, because the tools take the last component as
- * --id, even if it is a symbolic link. */
+/* Stores the absolute path of this node's data directory in `survivor->data_dir`, or "" if there is
+ * no directory or the path is too long.  The path must be absolute, because `holdfast doctor`
+ * prints it in commands that may be run from any working directory.  The last component is not
+ * resolved even if it is a symbolic link, because the tools use its name as the node's --id. */
 static void find_data_dir(const struct options *options, struct survivor *survivor)
 {
     char *parent = options->storage == STORAGE_LMDB ? realpath(options->data_dir, NULL) : NULL;
@@ -56,8 +57,8 @@ bool survivor_notice_prepare(struct process *process, const char *contact, const
     return true;
 }
 
-/* Parses and validates the request.  Requiring the JSON content type keeps web pages from forging
- * it, because a browser sends that type to another origin only after a CORS preflight. */
+/* Parses and validates the request.  The JSON content type is required so that a web page cannot
+ * forge the request: a browser sends that type to another origin only after a CORS preflight. */
 static bool read_notice(struct http_request *request, struct survivor *out)
 {
     const char *type = http_request_header(request, "Content-Type");

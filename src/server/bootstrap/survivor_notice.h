@@ -1,9 +1,10 @@
 /* survivor_notice.h - warns a new cluster that a node with older data still exists.
  *
- * If the initial members of a cluster all lose their disks, they may bootstrap again, empty.  A
- * member that joined later still has the data, and is called a *survivor*.  When it finds the new
- * cluster at the address of one of its voters, it describes itself to the node there with POST
- * /raft/survivor.  Both clusters can then alert the operator (src/node/membership/survivors.h). */
+ * If the initial members of a cluster all lose their disks, they may bootstrap a new, empty
+ * cluster.  A member that had joined later still has the data, and is called a *survivor*.  The
+ * survivor may find a node of the new cluster at the address of a former voter.  It then describes
+ * itself to that node with POST /raft/survivor.  Both clusters can then alert the operator
+ * (src/node/membership/survivors.h). */
 #ifndef SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 #define SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 
@@ -17,10 +18,10 @@
 
 #define SURVIVOR_NOTICE_PATH "/raft/survivor"
 
-/* Examines `whois`, the answer of the node at `contact` to GET /raft/whois.  Returns true if that
- * node belongs to another cluster that has taken over the address of one of our voters.  In that
- * case, records this node as a survivor of the earlier cluster, and writes the body for POST
- * /raft/survivor to `notice`. */
+/* Examines `whois`, the response to GET /raft/whois from the node at `contact`.  Returns true if
+ * that node belongs to another cluster, which has taken over the address of one of our voters.  In
+ * that case, records that our node is a survivor, which means that it still has the earlier
+ * cluster's data.  Also writes the body for POST /raft/survivor to `notice`. */
 bool survivor_notice_prepare(struct process *process, const char *contact, const cJSON *whois,
                              struct json *notice);
 /* If `request` is for /raft/survivor, records the node that it describes, answers the request, and

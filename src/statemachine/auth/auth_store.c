@@ -4,15 +4,16 @@
  * All roles and tokens are kept in memory, and as rows of TABLE_AUTH.  The value of a row is the
  * encoded command that would create it:
  *
- *     key                           value
- *     r<name of the role>           COMMAND_SET_ROLE
- *     t<id, 8 bytes, big-endian>    COMMAND_SET_TOKEN
- *     e                             COMMAND_EDIT_AUTH; present only while auth is enabled
- *     c                             the state's clock, 8 bytes, big-endian
+ *   key                           value
+ *   r<name of the role>           COMMAND_SET_ROLE
+ *   t<id, 8 bytes, big-endian>    COMMAND_SET_TOKEN
+ *   e                             COMMAND_EDIT_AUTH; present only while auth is enabled
+ *   c                             the state's clock, 8 bytes, big-endian
  *
- * The state's clock is the latest time stamp of the applied entries, and tokens expire by it.  It
- * changes with nearly every entry, so its row is written only once for each flush.  The row's
- * checksum is updated at once, because nodes compare their digests independently of flushes. */
+ * The state's clock is the latest time stamp among the applied entries.  It determines when tokens
+ * expire.  The clock changes with nearly every entry, so its row is written only once per flush to
+ * disk.  But the row's checksum is updated with every change, because nodes compare the checksums
+ * of their states at times that are unrelated to flushes. */
 #include "auth_store.h"
 
 #include "../mvcc/tables.h"
@@ -41,7 +42,7 @@
 
 struct role {
     struct blob *row;
-    struct auth_role role; /* The decoded `row`, into which its strings point. */
+    struct auth_role role; /* Decoded from `row`.  The strings in `role` point into `row`. */
 };
 
 struct token {
@@ -60,8 +61,9 @@ struct identities {
     struct token *by_name[TOKENS_MAX];
     /* The stored command that enabled authentication, or NULL while it is not enabled. */
     struct blob *enabled;
-    /* `clock_ms` is the latest time stamp of the applied entries, or 0 before the first role or
-     * token.  `next_expiry_ms` is when the next token expires, or 0 if none will. */
+    /* `clock_ms` is the latest time stamp of any applied entry.  It stays 0 until the first role or
+     * token is created.  `next_expiry_ms` is the time at which the next token expires, or 0 if no
+     * token will expire. */
     uint64_t clock_ms, next_expiry_ms;
     /* Increases whenever a role or token changes, or a token expires.  It restarts from 0 on
      * loading. */
@@ -96,8 +98,8 @@ static uint64_t clock_row_checksum(const struct identities *all)
     return row_checksum(TABLE_AUTH, slice_of("c", 1), slice_of(value, sizeof value));
 }
 
-/* Adds a row to TABLE_AUTH.  If `key` has a row already, the caller must first call delete_row, so
- * that the old row's checksum leaves the state's digest. */
+/* Adds a row to TABLE_AUTH.  If `key` already has a row, the caller must first call delete_row,
+ * which removes the old row from the state's digest (the checksum over all rows). */
 static void put_row(struct statemachine *sm, struct slice key, struct slice row)
 {
     sm->identities->changes++;
@@ -196,8 +198,9 @@ static bool has_expired(const struct auth_token *token, uint64_t now_ms)
 
 static void find_next_expiry(struct identities *all)
 {
-    /* This function is also called when a token has just expired.  The expiry changes no row, so
-     * count it here, to make the node check the permissions of waiting requests again. */
+    /* This function is also called when a token has just expired.  An expiry modifies no stored
+     * row, but must still increase `changes`, so that the node rechecks the permissions of waiting
+     * requests. */
     all->changes++;
     all->next_expiry_ms = 0;
     for (uint32_t i = 0; i < all->n_tokens; i++) {

@@ -20,8 +20,9 @@ void auth_store_fini(struct statemachine *sm);
 void auth_store_apply(struct statemachine *sm, const struct record *entry,
                       const struct command *command, uint64_t *work, struct command_result *result);
 /* Checks that the token named in `command` may run the command.  Returns ERR_UNAUTHENTICATED if the
- * token does not exist, or has expired by `time_ms` or by the state's clock.  Returns ERR_FORBIDDEN
- * if a permission is missing, and for a transaction sets *failed_op to the operation's index.
+ * token does not exist, or has expired according to `time_ms` or to the state's own clock.  Returns
+ * ERR_FORBIDDEN if a permission is missing.  For a transaction, *failed_op is then the index of the
+ * forbidden operation.
  *
  * Ending a lease also needs write access to the lease's keys, which leases_authorize checks
  * later. */
@@ -30,11 +31,11 @@ enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
 /* Sets *out to the permissions of `token`, which are valid until the next entry is applied.  An
  * unknown token has no permissions. */
 void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out);
-/* Must be called after each applied entry.  Advances the replicated clock by which tokens expire to
- * the entry's time stamp. */
+/* Must be called after each applied entry.  Advances the replicated clock to the entry's time
+ * stamp.  That clock determines when tokens expire. */
 void auth_store_applied(struct statemachine *sm, const struct record *entry);
-/* Puts the replicated clock by which tokens expire into the write buffer.  Must be called before
- * each flush. */
+/* Writes the replicated clock to the write buffer.  That clock decides when tokens expire.  Must be
+ * called before each flush. */
 void auth_store_save_clock(struct statemachine *sm);
 
 #endif

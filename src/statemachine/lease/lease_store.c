@@ -52,8 +52,8 @@ RB_HEAD(unused_leases, stored_lease);
 struct leases {
     struct leases_by_id all;
     struct leases_by_due due;
-    /* Sorted by lease.renewal, so leases with LEASE_TIMED come first, then those with a Raft term,
-     * and last those with LEASE_NEW. */
+    /* All leases, sorted by `lease.renewal`.  That field is LEASE_TIMED (sorts first), the Raft
+     * term in which the lease may last have been renewed, or LEASE_NEW (sorts last). */
     struct leases_by_renewal by_renewal;
     struct unused_leases unused;
     uint64_t clock_ms;
@@ -79,8 +79,9 @@ static int compare_due(const struct stored_lease *a, const struct stored_lease *
     return order != 0 ? order : compare_ids(a, b);
 }
 
-/* Orders leases by their `renewal`.  Among those with LEASE_TIMED, and among those with LEASE_NEW,
- * the shortest time to live comes first, so that shortest_ttl_ms finds it with one search. */
+/* Orders leases by the field `renewal`.  If both leases have LEASE_TIMED, or both have LEASE_NEW,
+ * the shorter time to live comes first.  That lets shortest_ttl_ms find the minimum with one
+ * search. */
 static int compare_renewals(const struct stored_lease *a, const struct stored_lease *b)
 {
     uint64_t one = a->lease.renewal, other = b->lease.renewal;
@@ -91,7 +92,8 @@ static int compare_renewals(const struct stored_lease *a, const struct stored_le
     return one != other ? (one > other) - (one < other) : compare_ids(a, b);
 }
 
-/* These attributes replace RB_GENERATE_STATIC, which does not compile with libbsd on Linux. */
+/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so use RB_GENERATE_INTERNAL and pass it
+ * these attributes. */
 #define OWN static __attribute__((unused))
 RB_GENERATE_INTERNAL(leases_by_id, stored_lease, by_id, compare_ids, OWN)
 RB_GENERATE_INTERNAL(leases_by_due, stored_lease, by_due, compare_due, OWN)
@@ -197,8 +199,8 @@ static void forget(struct leases *leases, struct stored_lease *stored)
 
 /* ---- changing a lease both in memory and in its table */
 
-/* Creates a lease that the current log entry grants.  Returns ERR_TOO_LARGE if its owner has used
- * up its share of LEASES_MAX. */
+/* Creates the lease that the current log entry grants.  Returns ERR_TOO_LARGE if the lease's owner
+ * has used up its share of LEASES_MAX. */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
     struct lease lease = { .info = *info, .renewal = LEASE_NEW };
@@ -233,8 +235,9 @@ static void replace(struct statemachine *sm, const struct lease_info *info, uint
     keep(sm->leases, &lease);
 }
 
-/* Creates or overwrites lease `id` when its real time to live is unknown, as during an import or a
- * restore.  The lease is marked as `single`, so it is removed with its last key. */
+/* Creates or overwrites lease `id` with a placeholder whose time to live is unknown, as an import
+ * or a restore needs.  The placeholder is marked `single`, so it is removed when its last key
+ * is. */
 static void set_placeholder(struct statemachine *sm, uint64_t id, raft_term term)
 {
     const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true };
@@ -272,8 +275,9 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     unsigned char lower[LEASE_ID_SIZE + KEY_SIZE_MAX + 1], upper[LEASE_ID_SIZE];
     struct walk_range range = { .lower = row_key(id, *key, lower), .keys_only = true };
     struct walk walk;
-    /* *key is a key of the maximum size with one byte appended, which stands for "just after that
-     * key".  That is too long for a search, so start after the key without the extra byte. */
+    /* The caller appends a byte to a key to mean "just after this key".  If the key already had the
+     * maximum size, the result is too long to search for.  In that case, drop the extra byte and
+     * start after the key instead. */
     if (key->size > KEY_SIZE_MAX) {
         range.after = slice_of(lower, LEASE_ID_SIZE + KEY_SIZE_MAX);
         range.lower = slice_of(lower, LEASE_ID_SIZE);
@@ -352,8 +356,9 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
         bind_key(sm, to, key, 1);
 }
 
-/* A lease for a single key is created by the same put that binds the key to it.  So if the rollback
- * of a put leaves such a lease without keys, the lease must be removed too. */
+/* Moves `key` back from the lease `had` to the lease `has` when a put is rolled back.  A single-key
+ * lease is created by the put itself, so the rollback also removes such a lease if it has no key
+ * left. */
 void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
@@ -363,8 +368,9 @@ void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
         leases_drop(sm, had);
 }
 
-/* A lease that has ended is created again as a placeholder, because its time to live is no longer
- * known.  The placeholder accepts no new keys, and is removed with its last key. */
+/* Moves a key back to its previous lease, when a restore rolls back a committed change.  If that
+ * lease has ended, it is recreated as a placeholder, because its time to live is no longer known.
+ * The placeholder accepts no new keys, and is removed with its last key. */
 void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
@@ -373,8 +379,9 @@ void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t h
     leases_undo_move(sm, key, had, has);
 }
 
-/* A touch counts as a new grant of the key's lease.  A command that expires a lease names the
- * grant, so an expiry that the leader proposed before the touch will fail. */
+/* Restarts the lease of each key that a KV_TOUCH in `command` has touched, as if the lease were
+ * newly granted.  An expiry command names the grant that it ends, so an expiry that the leader
+ * proposed before the touch will fail. */
 void leases_touch(struct statemachine *sm, const struct command *command,
                   const struct command_result *result)
 {
@@ -390,8 +397,9 @@ void leases_touch(struct statemachine *sm, const struct command *command,
 
 void leases_applied(struct statemachine *sm, uint64_t *work)
 {
-    /* Remove at most as many leases as one batch can have operations, which bounds the time for one
-     * entry.  Any further unused leases are removed after the following entries. */
+    /* Remove the leases that were created for a single key and have lost that key.  To bound the
+     * time for one log entry, remove at most as many as a batch can have operations.  The rest are
+     * removed after the following entries. */
     uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1;
     for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++) {
         leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
@@ -543,16 +551,16 @@ void leases_forget_silence(struct statemachine *sm)
     }
 }
 
-/* Returns the first lease in the order of `renewal` whose value is at least the given one, or
- * NULL. */
+/* Returns the first lease whose field `renewal` is at least `renewal`, in ascending order of that
+ * field.  Returns NULL if there is none. */
 static struct stored_lease *first_renewed(const struct statemachine *sm, uint64_t renewal)
 {
     struct stored_lease probe = { .lease.renewal = renewal };
     return RB_NFIND(leases_by_renewal, &sm->leases->by_renewal, &probe);
 }
 
-/* Returns a lease whose last keepalive was in a term before `term`, and whose time without a
- * keepalive is not being measured yet (LEASE_TIMED).  Returns NULL if there is none. */
+/* Returns a lease whose last keepalive was in a term before `term`, or NULL if there is none.
+ * Skips leases marked LEASE_TIMED, whose time without a keepalive is already being measured. */
 static struct stored_lease *first_untimed(const struct statemachine *sm, raft_term term)
 {
     struct stored_lease *stored = first_renewed(sm, LEASE_TIMED + 1);
@@ -565,10 +573,10 @@ static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
     return clock_ms != 0 ? slice_of(out, 8) : NO_ROW;
 }
 
-/* The command reports a period of command->elapsed_ms in which the current leader was in office.  A
- * lease that was last renewed in an earlier term had no keepalive in that whole period, so its
- * silence counts from the period's start.  A new lease may have been granted at any time during the
- * period, so its silence counts only from the period's end. */
+/* Advances the lease clock by `command->elapsed_ms`, a period during which the current leader was
+ * in office.  Also records since when leases have had no keepalive.  A lease last renewed in an
+ * earlier term had none during the whole period, so it gets the period's start.  A new lease may
+ * have been granted at any time during the period, so it gets the period's end. */
 void leases_advance_clock(struct statemachine *sm, const struct command *command, uint64_t *work)
 {
     unsigned char key[LEASE_ID_SIZE], old[8], row[8];
@@ -614,8 +622,9 @@ uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term ter
 
 /* ---- queries for the node */
 
-/* A lease that is ending is reported as absent as soon as reads show its keys as deleted, although
- * it is still stored.  Otherwise a keepalive could succeed for a lease whose keys are gone. */
+/* A lease that is ending stays stored until all its keys are deleted, but reads may already show
+ * the keys as gone.  From that moment, report the lease as absent.  Otherwise a keepalive could
+ * succeed for a lease whose keys are gone. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
 {
     struct stored_lease *stored = find(sm, id);

@@ -23,19 +23,20 @@ void leases_grant(struct statemachine *sm, const struct command *command,
 /* Applies a COMMAND_RENEW_LEASE, which records that the current leader may answer keepalives for
  * this lease.  Returns ERR_NO_LEASE if the lease does not exist. */
 enum err leases_renew(struct statemachine *sm, uint64_t id);
-/* Applies a COMMAND_LEASE_TIME.  Adds the leader's elapsed time to statemachine_lease_clock, and
- * starts measuring the time without a keepalive for leases that have had none in this term. */
+/* Applies a COMMAND_LEASE_TIME, which adds the time that has elapsed on the leader to the
+ * replicated lease clock (statemachine_lease_clock).  For leases that have had no keepalive in this
+ * term, it also starts to count their idle time on that clock. */
 void leases_advance_clock(struct statemachine *sm, const struct command *command, uint64_t *work);
-/* Treats all leases as renewed in the current term, so that each gets its full time to live
- * again. */
+/* Treats all leases as renewed in the current term.  This discards the time that each lease has
+ * gone without a keepalive, so each gets its full time to live again. */
 void leases_forget_silence(struct statemachine *sm);
-/* Restarts the lease of each key that a KV_TOUCH in `command` names.  This cannot be rolled back,
- * so call it only after the whole transaction has succeeded. */
+/* Restarts the time to live of each key that a KV_TOUCH in `command` names.  This cannot be rolled
+ * back, so call it only after the whole transaction has succeeded. */
 void leases_touch(struct statemachine *sm, const struct command *command,
                   const struct command_result *result);
 /* Checks whether a COMMAND_END_LEASE may proceed.  Returns ERR_NO_LEASE if the lease does not
  * exist, or was granted again since the command was made.  Returns ERR_CONDITION_FAILED if the
- * command ends only an unused lease, and the lease has keys. */
+ * command has `if_unused` set, and the lease still has keys. */
 enum err leases_check_end(const struct statemachine *sm, const struct command *command);
 /* Returns true if `key` has the form NAME/LEASE of a lock's key (lock_key.h), and that lease
  * exists. */
@@ -44,18 +45,20 @@ bool leases_is_lock_key(const struct statemachine *sm, struct slice key);
 void leases_drop(struct statemachine *sm, uint64_t id);
 
 /* Prepares the lease op->lease before a put binds a key to it.  `as` is the id of the requester's
- * token, or 0 to check no permissions.
+ * token, or 0 to skip the permission check.
  *
- * If `op` has a time to live, creates the lease for this key alone.  That fails with
- * ERR_BAD_REQUEST if the id is in use, and with ERR_TOO_LARGE if there are too many leases.
+ * If `op` has a time to live, the function creates the lease for this key alone.  It fails with
+ * ERR_BAD_REQUEST if the lease id is in use, and with ERR_TOO_LARGE if there are too many leases.
  *
- * Otherwise returns ERR_NO_LEASE unless the lease exists and accepts further keys.  The requester
- * must be allowed to write all keys of the lease, which leases_authorize checks. */
+ * If `op` has no time to live, the lease must exist and accept further keys, or the result is
+ * ERR_NO_LEASE.  The requester must also be allowed to write all keys of the lease
+ * (leases_authorize). */
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
                         uint64_t *work, int64_t *read_left);
-/* Returns ERR_FORBIDDEN unless `token` is 0 or has `access` to every key of lease `id`.  Subtracts
- * the cost of the check from the time budget `*work`, and from `*read_left`, the amount that the
- * transaction may still read.  Returns ERR_TOO_LARGE if `*read_left` becomes negative. */
+/* Checks that the token with the id `token` has `access` to every key of lease `id`, and returns
+ * ERR_FORBIDDEN if not.  A `token` of 0 always passes.  The cost of the check is subtracted from
+ * both the time budget `*work` and the transaction's read budget `*read_left`.  Returns
+ * ERR_TOO_LARGE if `*read_left` becomes negative. */
 MUST_CHECK enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
                                      enum auth_access access, uint64_t *work, int64_t *read_left);
 /* Unbinds `key` from the lease `from`, and binds it to the lease `to`.  An id of 0 means no
@@ -64,14 +67,15 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
 /* A callback for mvcc_undo, with the state machine as its `arg`.  It binds a key to its previous
  * lease again when a change is rolled back. */
 lease_undo_fn leases_undo_move;
-/* Like leases_undo_move, for a restore that rolls back committed revisions.  If the key's previous
- * lease has ended in the meantime, this callback creates the lease again. */
+/* A callback for mvcc_undo, used when a restore rolls back committed revisions.  It binds a key to
+ * its previous lease again, and recreates that lease if it has ended in the meantime. */
 lease_undo_fn leases_undo_past_move;
-/* Like leases_move, for a key that is imported from etcd.  If the lease `to` is unknown, creates a
- * placeholder, which lasts as long as it has keys.  Does not check LEASES_MAX. */
+/* Like leases_move, for a key that is imported from etcd.  If the lease `to` does not exist yet,
+ * creates a placeholder lease, which is removed with its last key.  Does not check LEASES_MAX. */
 void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
-/* Creates a lease that is imported from etcd, or turns its placeholder into an ordinary lease.  The
- * lease gets its full time to live.  Does not check LEASES_MAX. */
+/* Creates a lease that is imported from etcd.  If the import has already made a placeholder for the
+ * lease, turns that placeholder into an ordinary lease.  The lease gets its full time to live.
+ * Does not check LEASES_MAX. */
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info);
 /* Turns all leases back into placeholders, which last only as long as they have keys.  An import
  * does this before it copies etcd's current leases. */
@@ -81,8 +85,9 @@ void leases_reset_imported(struct statemachine *sm);
  * result->complete is set. */
 MUST_CHECK enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                      size_t bytes_max, struct list_result *result, uint64_t *work);
-/* Must be called after each applied entry.  Removes the leases that were created for a single key
- * with a time to live, and whose key has been deleted or has left the lease. */
+/* Must be called after each applied entry.  A put with a time to live creates a lease for that key
+ * alone.  This function removes each such lease whose key has been deleted or no longer uses the
+ * lease. */
 void leases_applied(struct statemachine *sm, uint64_t *work);
 
 #endif

@@ -43,8 +43,8 @@ static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,
 static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct changes_query *query,
                             struct kv_position *at, struct kv_page *out, uint64_t *work)
 {
-    /* `examined` counts the bytes that were read of `revision`, the revision of the previous
-     * row. */
+    /* `revision` is the revision of the previous row, and `examined` counts the bytes read so far
+     * in that revision. */
     uint64_t revision = 0, examined = 0;
     uint64_t next_offset = 0;
     uint64_t work_kept = query->work_max > 0 ? excess(*work, query->work_max) : 0;
@@ -55,9 +55,9 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         struct change_row row;
         if (!change_row_decode(walk->key, walk->row, &row))
             return ERR_CORRUPT;
-        /* Each change records the total size of all earlier changes as its `offset`, so a mismatch
-         * means that a change is missing.  Compaction has deleted nothing after mvcc->horizon, so
-         * the store is damaged. */
+        /* A change's `offset` is the total size of all earlier changes, so an unexpected offset
+         * means that a change is missing.  Compaction deletes nothing after the revision
+         * `mvcc->horizon`, so a gap there means that the store is damaged. */
         if (revision > mvcc->horizon && row.offset != next_offset)
             return ERR_CORRUPT;
         next_offset = row.offset + change_row_weight(&row);
@@ -73,9 +73,9 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (row.at.revision != revision)
             examined = 0;
         revision = row.at.revision;
-        /* Each step of matching the pattern counts as one examined byte.  So the limit
-         * query->revision_bytes_max also bounds the time that a costly pattern takes in one
-         * call. */
+        /* Count each step of the pattern match as one byte in `examined`.  That way
+         * `query->revision_bytes_max` also limits the time that an expensive pattern can take in
+         * one call. */
         uint64_t steps = 0;
         bool is_wanted = kv_range_contains(query->lower, query->upper, row.key) &&
                          (pattern == NULL || pattern_matches(pattern, row.key, &steps));

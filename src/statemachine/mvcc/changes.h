@@ -1,5 +1,4 @@
-/* changes.h - reads the changes of a range of keys in the order in which they were made, for
- * watches. */
+/* changes.h - reads the changes to a range of keys, oldest first.  Watches use it. */
 #ifndef STATEMACHINE_MVCC_CHANGES_H
 #define STATEMACHINE_MVCC_CHANGES_H
 
@@ -11,9 +10,9 @@
 
 #include <stdint.h>
 
-/* Appends to `out` the changes that `query` selects, starting at the position *at, and advances *at
- * past the changes that it has examined.  Returns ERR_COMPACTED if this node may have deleted the
- * changes at *at. */
+/* Appends to `out` the changes that `query` selects.  Starts at the position *at, and advances *at
+ * past the changes that were examined.  Returns ERR_COMPACTED if compaction on this node may
+ * already have deleted the changes at the starting position. */
 MUST_CHECK enum err mvcc_changes(struct mvcc *mvcc, const struct changes_query *query,
                                  struct kv_position *at, struct kv_page *out, uint64_t *work);
 

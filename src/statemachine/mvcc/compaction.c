@@ -1,23 +1,24 @@
-/* compaction.c - moves the compaction revision, and deletes the versions that this makes
- * unreadable.
+/* compaction.c - advances the compaction revision, and deletes the old versions of keys that can
+ * then no longer be read.
  *
- * That deletion is the *sweep*, and the revision C up to which it deletes is the *horizon*.  The
- * sweep reads the changes up to C in order.  Each of them makes the previous version of its key
- * obsolete, and a delete is obsolete itself.  With C = 5:
+ * The deletion is called the *sweep*.  It runs up to a revision C, the *horizon*, and reads the
+ * changes up to C in order.  Each change makes the previous version of its key obsolete, and a
+ * delete is itself obsolete.  In this example C is 5, and each change begins with its position
+ * (revision, number within the revision):
  *
- *     (2,0) a=1          deleted, because (4,0) replaced it
- *     (2,1) b=1          deleted, because (3,0) replaced it
- *     (3,0) b deleted    deleted, because no read can see b any more
- *     (4,0) a=2          deleted, because (5,0) replaced it
- *     (4,1) c=1          kept as the version of c at revision 5
- *     (5,0) a=3          kept
+ *   (2,0) a=1          deleted, because (4,0) replaced it
+ *   (2,1) b=1          deleted, because (3,0) replaced it
+ *   (3,0) b deleted    deleted, because no read can see b any more
+ *   (4,0) a=2          deleted, because (5,0) replaced it
+ *   (4,1) c=1          kept as the version of c at revision 5
+ *   (5,0) a=3          kept
  *
  * All changes of revision C itself are kept, even deletes, because a watch may start at C.  So the
  * next sweep begins with C again.
  *
- * The obsolete rows lie all over the table.  They are queued and deleted in the order of their
- * positions, so that each LMDB page is rewritten once, and not by every flush.  In that order, a
- * change is also deleted only after the older change that it links to.  So a sweep that a crash has
+ * The obsolete rows lie all over the table.  They are queued and then deleted in the order of their
+ * positions, so that each LMDB page is rewritten only once.  This order also deletes the older
+ * versions of a key before the newer ones, which link to them.  So a sweep that a crash has
  * interrupted can simply start over. */
 #include "compaction.h"
 #include "tables.h"
@@ -36,12 +37,15 @@
 #include <stdlib.h>
 
 enum {
-    /* The cost in processor time of queueing one obsolete change, or of deleting one. */
+    /* The estimated processor time, in the units of work.h, for queueing or deleting one obsolete
+     * change. */
     WORK_SWEEP = WORK_ROW_MIN,
-    /* The queue of obsolete changes holds at most this many, which take 4 MiB.  When it is full,
-     * the oldest are deleted before the scan continues. */
+    /* The maximum number of obsolete changes that are queued for deletion (4 MiB of memory).  When
+     * the queue is full, the oldest changes are deleted before the scan of the history
+     * continues. */
     SWEEP_QUEUE_MAX = 256 * 1024,
-    /* A compacted delete makes two rows obsolete: the version that it deleted, and its own. */
+    /* Compacting a delete makes two rows obsolete: the row of the deleted version, and the row of
+     * the delete itself. */
     QUEUED_PER_CHANGE_MAX = 2,
 };
 
@@ -182,8 +186,8 @@ enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out)
                       true, out);
 }
 
-/* Decides whether the history may be compacted at `revision`.  It may if at least `bytes` of later
- * changes remain, or if the revision was made before `time_ms`. */
+/* Sets *expendable to whether the history may be compacted up to `revision`.  That is allowed if at
+ * least `bytes` of later changes remain, or if the revision is older than `time_ms`. */
 static enum err is_expendable(struct mvcc *mvcc, uint64_t revision, uint64_t bytes,
                               uint64_t time_ms, bool *expendable)
 {
@@ -204,8 +208,9 @@ enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_m
     uint64_t low = mvcc_oldest(mvcc).revision + 1;
     uint64_t high = mvcc->revision + 1;
     *revision = mvcc->compacted;
-    /* This binary search tries the oldest candidate first, instead of the middle one.  Usually even
-     * that revision must be kept, which ends the search after one step. */
+    /* Search for the newest revision that can be compacted.  This binary search tries the oldest
+     * candidate first, instead of the middle one.  Usually even the oldest must be kept, so the
+     * search ends after one step. */
     for (uint64_t middle = low; low < high; middle = low + (high - low) / 2) {
         bool expendable;
         size_t mark = tables_mark(&mvcc->tables);
@@ -239,7 +244,7 @@ void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
 {
     ASSERT(added.revision == mvcc->horizon && mvcc->horizon > 0);
-    /* A sweep (the removal of compacted versions) is still running, and will reach `added`
+    /* If a sweep (the removal of compacted versions) is still running, it will reach `added`
      * anyway. */
     if (mvcc->swept < mvcc->horizon)
         return;
@@ -247,8 +252,9 @@ void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
     mvcc->sweep_at = added;
 }
 
-/* Removes from TABLE_DELETED the key that the change at `position` deleted.  Leaves the table alone
- * if the key was created again since, because any row there then belongs to a later delete. */
+/* Removes a deleted key from TABLE_DELETED.  `position` is the position of the delete.  If the key
+ * was created again since then, the table is left alone, because any row for the key belongs to a
+ * later delete. */
 static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_t *work)
 {
     struct change_row tombstone;
@@ -259,8 +265,9 @@ static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_
     work_spend(work, WORK_LOOKUP + key_extra_work(tombstone.key) +
                          tombstone.key.size / WORK_BUFFER_BYTES);
     err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
-    /* A delete that is not the first change of its revision is probably part of a range delete.
-     * Its neighbours in TABLE_DELETED are then removed too, so the flush rewrites fewer pages. */
+    /* A delete that is not the first change of its revision probably belongs to a range delete, so
+     * the adjacent keys in TABLE_DELETED will be removed too.  Tell the write buffer, which then
+     * expects its flush to rewrite fewer pages. */
     mvcc->tables.open.writes_adjacent_keys = tombstone.at.sub > 0;
     if (err == OK && slice_equal(row, position))
         buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
@@ -274,8 +281,9 @@ static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
     struct obsolete_change change = sweep_queue_pop(&mvcc->obsolete);
     struct slice position =
         position_encode((struct kv_position){ change.revision, change.sub }, buf);
-    /* The flush has to read each page that it frees.  If the state does not fit into memory, those
-     * reads go to the disk, so a large row costs more of the time budget. */
+    /* Deleting a row frees its pages, and the next flush has to read each of them.  If the state
+     * does not fit into memory, those reads go to the disk, so a large row costs more of the time
+     * budget. */
     uint64_t pages = mvcc->tables.store->exceeds_memory ? (uint64_t)change.size / PAGE_BYTES : 0;
     mvcc_spend(mvcc, work, WORK_SWEEP * (1 + pages));
     enum err err = change.is_tombstone ? forget_deleted(mvcc, position, work) : OK;
@@ -294,9 +302,10 @@ static void queue(struct mvcc *mvcc, struct kv_position at, size_t size, bool is
                                                                 size & INT32_MAX, is_tombstone });
 }
 
-/* Examines the compacted change that `walk` is on.  Queues for deletion the version that the change
- * replaced, and the change itself if it is a delete.  Rows of revision mvcc->horizon are kept,
- * because a watch may start there.  Also deletes the change's row in TABLE_VERSIONS. */
+/* Cleans up after the compacted change at the iterator `walk`.  The version that the change
+ * replaced is queued for deletion, and so is the change itself if it is a tombstone.  Rows of
+ * revision mvcc->horizon are kept, because a watch may start there.  The change's row in
+ * TABLE_VERSIONS is deleted at once. */
 static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
 {
     unsigned char buf[VERSION_KEY_MAX];

@@ -16,23 +16,25 @@
  * Returns ERR_COMPACTED if it is not above the current compaction revision, and ERR_OUT_OF_RANGE if
  * it does not exist yet.  Any other error is a failure of the store. */
 MUST_CHECK enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision);
-/* Finds the latest revision at which a compaction keeps at least `bytes` of changes, or drops only
- * revisions from before `time_ms`.  The comment of statemachine_find_compaction has the details. */
+/* Finds the latest revision to compact at.  The compaction must either keep at least `bytes` of
+ * changes, or drop only revisions that are older than `time_ms`.  See statemachine_find_compaction
+ * for details. */
 MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
                                          uint64_t *revision);
-/* Raises the latest revision to `revision` without changing a key, and compacts all history before
- * it.  Even reads that are in progress can no longer see older revisions. */
+/* Raises the latest revision to `revision` without changing any key, and compacts all history
+ * before that revision.  Even reads that are in progress can no longer see older revisions. */
 void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
 /* Reads the last change of the latest revision.  Returns ERR_NOT_FOUND if that revision has
  * none. */
 MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
-/* Schedules the deletion of the versions that no read of `revision` or later needs.  `revision` is
- * capped at the compaction revision.  The previous such deletion must have finished. */
+/* Schedules a sweep, which deletes the key versions that are not needed to read `revision` or any
+ * later revision.  `revision` is capped at the compaction revision.  The previous sweep must have
+ * finished. */
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
-/* An import calls this after it has added a delete at the position `added`, at the end of revision
- * mvcc->horizon.  Makes sure that the sweep (the removal of compacted versions) visits that delete,
- * even if it had finished.  Otherwise the replaced version would stay until the next compaction,
- * which may never come in a full store. */
+/* Makes the sweep (the removal of compacted versions) visit the position `added`, even if the sweep
+ * has already finished.  An import calls this after it has added a delete there, at the end of
+ * revision `mvcc->horizon`.  Otherwise the deleted version would stay on disk until the next
+ * compaction, which may never come in a full store. */
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
 /* Deletes compacted versions until the time budget `*work` is spent.  When none is left, sets
  * mvcc->swept to mvcc->horizon. */

@@ -35,7 +35,8 @@ void history_result_clear(struct history_result *result)
     *result = (struct history_result){ 0 };
 }
 
-/* Appends the change `row` to the page.  If the page is full, marks it as complete instead. */
+/* Appends the change in `row` to the page of results.  If the page is already full, sets
+ * result->complete and result->more instead. */
 static void add_change(struct reading *reading, const struct change_row *row)
 {
     const struct history_query *query = reading->query;
@@ -101,9 +102,9 @@ static enum err visit(struct reading *reading, const struct walk *walk)
     if (row.at.revision <= mvcc->compacted) {
         enum err err =
             mvcc_find(mvcc, kv_view_at(mvcc->compacted), row.key, &current, reading->work);
-        /* Of the compacted changes, show only the version that was current at the compaction
-         * revision. Compare the exact position, because an import from etcd can leave obsolete rows
-         * at later positions than the current version. */
+        /* This change is at or before the compaction revision.  Show it only if it was the key's
+         * current version at that revision.  Test the positions for equality, because an import
+         * from etcd can leave obsolete rows at later positions than the current version. */
         if (err != OK || row.at.revision != current.row.at.revision ||
             row.at.sub != current.row.at.sub)
             return err == ERR_KEY_NOT_FOUND ? OK : err;

@@ -1,6 +1,6 @@
-/* key_gaps.c - keeps the gaps (ranges of keys without a row) in a red-black tree, sorted by their
- * starts.  Gaps never overlap, so only the last gap that starts at or before a key can contain
- * it. */
+/* key_gaps.c - keeps the gaps (ranges of keys without a row) in a red-black tree, sorted by start
+ * key.  Gaps never overlap.  So the only gap that can contain a given key is the last one that
+ * starts at or before that key. */
 #include "key_gaps.h"
 
 #include <stdlib.h>
@@ -21,7 +21,8 @@ static int compare_gaps(const struct key_gap *a, const struct key_gap *b)
  * does. */
 RB_GENERATE_INTERNAL(key_gaps, key_gap, link, compare_gaps, static __attribute__((unused)))
 
-/* Adds a gap between two keys.  The gap takes over the caller's references to `after` and `end`. */
+/* Records that the table has no row strictly between the keys `after` and `end`.  The new gap takes
+ * over the caller's references to both keys. */
 static struct key_gap *insert_gap(struct key_gaps *gaps, struct blob *after, struct blob *end)
 {
     struct key_gap *gap = memory_new(sizeof *gap);

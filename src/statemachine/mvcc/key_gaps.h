@@ -27,8 +27,9 @@ void key_gaps_add(struct key_gaps *gaps, struct slice after, struct slice end);
 /* Must be called when a row with `key` is created.  If the key lies in a gap (a range recorded as
  * empty), splits the gap there, so that scans do not jump over the new row. */
 void key_gaps_split(struct key_gaps *gaps, struct slice key);
-/* If `key` lies in a range that is recorded as empty, or at its start, returns the key at the end
- * of that range.  Otherwise returns NULL.  The result is valid until `gaps` changes. */
+/* If `key` lies inside a gap (a range recorded as empty), or is the key at which a gap starts,
+ * returns the key at the end of the gap.  Otherwise returns NULL.  The result is valid until `gaps`
+ * changes. */
 struct blob *key_gaps_end(struct key_gaps *gaps, struct slice key);
 void key_gaps_clear(struct key_gaps *gaps);
 

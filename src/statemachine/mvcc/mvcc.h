@@ -37,8 +37,8 @@ struct obsolete_change {
     uint32_t is_tombstone : 1;
 };
 
-/* A min-heap of compacted changes that wait to be deleted, oldest first.  A zeroed struct is an
- * empty heap. */
+/* A min-heap of the changes that compaction has made obsolete and that have yet to be deleted,
+ * oldest first.  A zeroed struct is an empty heap. */
 struct sweep_queue {
     struct obsolete_change *heap;
     size_t n, capacity;
@@ -56,52 +56,55 @@ struct mvcc {
     /* The number of keys that exist, and their total size as the quota counts it
      * (key_data_bytes). */
     uint64_t keys, data_bytes;
-    /* `charged` is the most that all changes ever made can have added to the state's file, in
-     * bytes. `prepaid` is the part of it that is reserved for deleting the keys that now exist. */
+    /* `charged` is an upper bound on the bytes that all changes so far have added to the state's
+     * file.  `prepaid` is the part of `charged` that is reserved for deleting the keys that now
+     * exist. */
     uint64_t charged, prepaid;
     uint64_t offset; /* The total size (change_row_weight) of all changes ever made. */
-    /* The sum of the checksums of all puts ever made.  It lets the digest, by which nodes compare
-     * their states, cover old versions too. */
+    /* The sum of the checksums of all puts ever made.  Nodes compare their states by a digest, and
+     * this sum makes the digest cover old versions too. */
     uint64_t puts_sum;
     uint64_t time_ms;  /* The time that new changes are stamped with.  mvcc_set_time sets it. */
     uint64_t revision; /* The last revision that is completely applied. */
-    /* The compaction revision, and the value that `offset` had at the end of that revision. */
+    /* `compacted` is the revision at which the history was last compacted.  `compacted_offset` is
+     * the total size of all changes up to and including that revision (see `offset`). */
     uint64_t compacted, compacted_offset;
     /* The wall-clock times of the revisions `revision` and `compacted`. */
     uint64_t revision_ms, compacted_ms;
 
     /* ---- fields that are local to this node, so no command's result may depend on them */
 
-    /* No key was deleted after this position.  So a read of a later position can skip
-     * TABLE_DELETED. */
+    /* The position (revision, and number within it) after which no key has been deleted.  A read at
+     * a later position need not look in TABLE_DELETED. */
     struct kv_position last_delete;
     /* The bounds of a range whose keys are still being deleted, but which reads already treat as
      * empty (mvcc_publish_range_delete).  Both are NULL if there is no such range. */
     struct blob *deleting_lower, *deleting_upper;
-    /* A lease whose keys are still being deleted, but which reads already treat as gone
-     * (mvcc_publish_lease_end).  It is 0 if there is no such lease. */
+    /* The id of an ended lease whose keys are still being deleted, or 0 if there is none.  Reads
+     * already treat those keys as gone (mvcc_publish_lease_end). */
     uint64_t ending_lease;
-    /* The sweep deletes the versions that a compaction has made unreadable.  `horizon` is the
-     * revision up to which the latest sweep deletes, so reads of older revisions fail.  `swept` is
-     * the horizon of the last sweep that has finished. */
+    /* A sweep is a pass that deletes the versions that a compaction has made unreadable.  `horizon`
+     * is the compaction revision that the latest sweep works up to; reads of older revisions fail.
+     * `swept` is the `horizon` of the last completed sweep. */
     uint64_t horizon, swept;
     /* The position of the next change that the sweep (the deletion of compacted versions)
      * examines. */
     struct kv_position sweep_at;
     /* The compacted changes that have been found, but not deleted yet. */
     struct sweep_queue obsolete;
-    /* The size of the changes that were compacted since this node last began to delete compacted
-     * versions. */
+    /* The size of the changes that were compacted since the latest sweep began, and so are left for
+     * a later sweep to delete. */
     uint64_t unswept_bytes;
-    /* The time, in units of about 50 ns, that reads have spent since the last flush on stepping
-     * over deleted keys in the write buffer.  A high value triggers a flush, which removes those
-     * keys. */
+    /* How much time reads have spent skipping deleted keys in the write buffer since the last
+     * flush, in units of about 50 ns.  A high value triggers a flush, which removes those keys from
+     * the buffer. */
     uint64_t wasted_work;
-    /* The estimated processor time of all reads of rows so far, in units of about 50 ns. mvcc_spend
-     * adds to it, even when the caller's time budget is already spent. */
+    /* The estimated processor time of all row reads so far, in units of about 50 ns.  mvcc_spend
+     * always adds the full cost here, even if the caller's time budget has run out. */
     uint64_t rows_work;
-    /* The store keeps a running total of its waits for the disk (store_work).  This is the part of
-     * that total which mvcc_spend has already subtracted from some caller's time budget. */
+    /* The value of store_work() at the last call of mvcc_spend.  store_work() is the total time
+     * that the store has spent on disk waits and long keys.  mvcc_spend subtracts only the increase
+     * from its caller's time budget. */
     uint64_t store_work_spent;
 };
 
@@ -112,8 +115,9 @@ static inline struct kv_position mvcc_end(const struct mvcc *mvcc)
     return (struct kv_position){ mvcc->revision + 1, mvcc->unfinished_changes };
 }
 
-/* Returns the latest revision that reads may see.  This includes the partly applied revision if all
- * that remains of it is a large delete whose keys reads can skip (mvcc_publish_range_delete). */
+/* Returns the latest revision that reads may see.  Normally that is the last fully applied
+ * revision.  But the next revision is readable early if only a large delete remains to be applied,
+ * because reads can skip the keys that it will delete (mvcc_publish_range_delete). */
 static inline uint64_t mvcc_readable_revision(const struct mvcc *mvcc)
 {
     bool is_published = mvcc->deleting_lower != NULL || mvcc->ending_lease != 0;

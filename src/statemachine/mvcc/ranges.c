@@ -36,8 +36,8 @@ struct listing {
     /* The compiled query->match, or NULL if the query has no pattern. */
     const struct pattern *pattern;
     struct walk live, deleted;
-    /* True after skip_range.  `live` and `deleted` must then be reopened behind the skipped
-     * range. */
+    /* Set by skip_range.  The iterators `live` and `deleted` must then be reopened at the first key
+     * past the skipped range. */
     bool must_seek;
 };
 
@@ -84,9 +84,9 @@ void list_result_set_last(struct list_result *result, struct slice key)
     result->last = last;
 }
 
-/* The next page continues after the last returned item, and not after the last key that the scan
- * passed.  The scan also passes deleted keys, which nodes remove at different times, so that key
- * would differ between nodes. */
+/* Makes the next page continue after the last returned item.  Continuing after the last scanned key
+ * would not be deterministic: the scan also passes deleted keys, and each node purges those at a
+ * different time. */
 void list_result_end_with_more(struct list_result *result)
 {
     struct kv_item item = { 0 };
@@ -102,8 +102,9 @@ void list_result_end_with_more(struct list_result *result)
  * after the query's prefix.  Returns an empty slice if the key has no such delimiter. */
 static struct slice folder_of(const struct listing *listing, struct slice key)
 {
-    /* Searching for a delimiter of several bytes may compare them at each position of the key.  So
-     * the search costs one unit of the time budget for this many bytes of the key. */
+    /* The search for a multi-byte delimiter may compare it at every position of the key, so the
+     * cost grows with the key's length.  Each unit of the time budget pays for searching this many
+     * bytes. */
     enum { SEARCHED_BYTES_PER_UNIT = 4 };
     const struct list_query *query = listing->query;
     struct slice delimiter = query->delimiter;
@@ -117,8 +118,8 @@ static struct slice folder_of(const struct listing *listing, struct slice key)
     return slice_of(bytes, found != NULL ? (size_t)(found - bytes) + delimiter.size : 0);
 }
 
-/* Makes the list continue behind the keys from `lower` to `upper`, in the list's direction.  If
- * that end of the range is unbounded, no key is left and the list is complete. */
+/* Makes the listing skip the keys from `lower` to `upper`.  If the skipped range is unbounded in
+ * the listing's direction, no key is left and the listing is complete. */
 static void skip_range(struct listing *listing, struct slice lower, struct slice upper)
 {
     struct blob *bound = blob_copy(listing->query->descending ? lower : upper);
@@ -201,8 +202,9 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     return err;
 }
 
-/* Adds `key` to the page if it was put or deleted after the listed revision.  A key that a large
- * delete in progress has yet to remove counts as deleted already. */
+/* Adds `key` to the page if it was put or deleted after the revision that is being listed.  A large
+ * delete removes its keys gradually.  If the key is covered by such a delete, it counts as deleted
+ * even before it is removed. */
 static enum err add_if_changed(struct listing *listing, struct slice key,
                                const struct index_row *row)
 {
@@ -278,9 +280,10 @@ static enum err visit(struct listing *listing, const struct walk *walk)
 
 /* ---- scanning the range */
 
-/* Decides which of the two scans has the next key of the list.  Returns a negative number for
- * `live`, and a positive number for `deleted`.  Returns 0 if both are at the same key.  In one of
- * the two tables, that key is then only a tombstone in the write buffer. */
+/* A list merges two scans: `live` over TABLE_KEYS, and `deleted` over TABLE_DELETED.  Returns a
+ * negative number if the next key comes from `live`, and a positive number if it comes from
+ * `deleted`.  Returns 0 if both scans are at the same key.  One of the two rows is then only a
+ * tombstone in the write buffer. */
 static int merge_order(const struct listing *listing)
 {
     if (listing->deleted.ended)
@@ -292,9 +295,9 @@ static int merge_order(const struct listing *listing)
     return slice_compare(listing->live.key, listing->deleted.key);
 }
 
-/* Speeds up a count of the latest revision by advancing over many keys at once.  This is possible
- * only if every key of TABLE_KEYS counts, so not with a pattern, or while a range is being
- * deleted. */
+/* Speeds up counting the keys at the latest revision, by skipping over many keys at once.  This
+ * works only if every key in TABLE_KEYS is to be counted.  So the function does nothing if the
+ * query has a pattern, or while a range is being deleted. */
 static enum err count_many(struct listing *listing)
 {
     uint64_t n = *listing->work;
@@ -318,8 +321,10 @@ static enum err try_live_key_first(struct listing *listing)
     return is_in_folder ? visit(listing, &listing->live) : OK;
 }
 
-/* Visits the keys of the scans `live` and `deleted` in the list's order.  Returns when the page is
- * complete, the time budget is spent, or the scans must be reopened behind a skipped range. */
+/* Merges the scan of the existing keys (`live`) with the scan of the deleted keys (`deleted`), and
+ * visits the keys in the list's order.  Returns when the page is complete, when the time budget is
+ * spent, or when the list skips a range of keys, so that the scans must be reopened after that
+ * range. */
 static enum err merge(struct listing *listing)
 {
     struct walk *live = &listing->live, *deleted = &listing->deleted;
@@ -362,8 +367,9 @@ static enum err merge(struct listing *listing)
     return OK;
 }
 
-/* Narrows `range` to the part that the next scan covers: behind anything that the list has skipped,
- * and within the next range that the client may read.  Returns false if no keys are left. */
+/* Narrows `range` to the keys that the next scan should cover.  The new range starts after any keys
+ * that the listing has skipped, and lies within the next key range that the client may read.
+ * Returns false if no keys are left. */
 static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_range *range)
 {
     const struct auth_rights *reader = listing->query->reader;
@@ -380,8 +386,8 @@ static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_r
     return auth_narrow_to_readable(reader, range->backward, buf, &range->lower, &range->upper);
 }
 
-/* Opens the scans on the next part of the range, and lists its keys.  Returns when the page is
- * complete, the time budget is spent, or the list skips ahead and so needs new scans. */
+/* Opens cursors on the rest of the range, and lists its keys.  Returns when the page is complete,
+ * when the time budget is spent, or when the listing has to skip ahead, which needs new cursors. */
 static enum err walk_rest(struct listing *listing)
 {
     unsigned char bufs[2][KEY_SIZE_MAX + 1];

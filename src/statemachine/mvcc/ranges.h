@@ -9,14 +9,15 @@
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
-/* Lists or counts the keys that `query` selects, as of the position `view`.  Stops when the time
- * budget `*work` is spent, so call it again until result->complete is set.  Clients' lists come
- * here through statemachine_list, and transactions call it for each range that they use. */
+/* Lists or counts the keys that `query` selects, as they were at the position `view` in the
+ * history.  Stops when the time budget `*work` is spent, so call it again until `result->complete`
+ * is set.  It is called by statemachine_list for clients' list requests, and by transactions for
+ * each range that they use. */
 MUST_CHECK enum err mvcc_list(struct mvcc *mvcc, struct kv_position view,
                               const struct list_query *query, struct list_result *result,
                               uint64_t *work);
-/* Empties the page in `result`, but keeps its position.  The next mvcc_list then fills it with the
- * following keys, even if the page was complete. */
+/* Empties the page in `result`, but remembers where the listing stopped.  The next mvcc_list fills
+ * the page with the keys that follow, even if result->complete was set. */
 void list_result_continue(struct list_result *result);
 void list_result_set_last(struct list_result *result, struct slice key);
 /* Marks a full page as complete, and records that more keys follow after its last item. */

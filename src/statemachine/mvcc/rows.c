@@ -12,7 +12,7 @@ enum {
     /* The row of a key without a lease omits the 8-byte lease id. */
     INDEX_ROW_MIN = INDEX_ROW_MAX - 8,
     /* Every change begins with its flags (1 byte), the size of its key (2), its time (8) and its
-     * offset (8). */
+     * `offset` (8), which is the total size of all earlier changes. */
     CHANGE_HEAD_SIZE = 19,
     /* The change is a put, so its row includes the key's create revision and version. */
     FLAG_PUT = 1 << 0,
@@ -154,8 +154,8 @@ bool change_row_decode(struct slice key, struct slice row, struct change_row *ou
     out->value = slice_of(at + key_size, row.size - value_at);
     bool are_sizes_valid =
         key_size > 0 && key_size <= KEY_SIZE_MAX && out->value.size <= VALUE_SIZE_MAX;
-    /* `previous` must lie before the change itself, so that following the links of a corrupt store
-     * cannot loop forever. */
+    /* A change's link to its predecessor (`previous`) must point backward.  Otherwise, following
+     * the links in a corrupt store could loop forever. */
     bool links_backward = kv_position_before(out->previous, out->at);
     return flags == flags_of(out) && links_backward && are_sizes_valid;
 }
@@ -196,8 +196,8 @@ static uint64_t put_charge(size_t key_size, size_t value_size, bool creates, boo
                       state_row_charge(TABLE_VERSIONS, 2 + key_size + POSITION_SIZE, 0);
     if (creates)
         charge += state_row_charge(TABLE_KEYS, key_size, INDEX_ROW_MAX) + delete_charge(key_size);
-    /* Count a row for the lease itself too, because a put with a time to live creates its own
-     * lease. */
+    /* Besides the row that attaches the key to its lease, count a row for the lease itself.  A put
+     * with a time to live creates a new lease. */
     if (has_lease)
         charge += state_row_charge(TABLE_LEASE_KEYS, LEASE_ID_SIZE + key_size, 0) +
                   state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);

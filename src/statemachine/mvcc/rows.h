@@ -24,8 +24,8 @@ struct index_row {
     struct kv_position at;
     uint64_t create_revision, version, lease;
     uint32_t value_size;
-    /* The digest by which nodes compare their states includes this row, but not the value itself.
-     * This checksum makes the digest depend on the value. */
+    /* Nodes compare their states by a digest, which covers this row but not the key's value.  This
+     * checksum of the value makes the digest depend on the value too. */
     uint64_t value_checksum;
 };
 
@@ -53,8 +53,9 @@ size_t change_row_size(const struct change_row *change);
 void change_row_encode(const struct change_row *change, unsigned char *out);
 bool change_row_decode(struct slice key, struct slice row, struct change_row *out);
 /* Returns about how many bytes the change takes in the store.  The result depends only on the key
- * and the value, so it is equal on all nodes.  change_row_size is not, because a node omits the
- * link to a previous delete that it has already removed after a compaction. */
+ * and the value, so it is the same on all nodes.  In contrast, change_row_size can differ between
+ * nodes: a row may link to an earlier delete of its key, and a node omits that link if it has
+ * already removed the delete after a compaction. */
 uint64_t change_row_weight(const struct change_row *change);
 
 /* ---- TABLE_VERSIONS: shortcuts into the long history of a key
@@ -65,9 +66,9 @@ uint64_t change_row_weight(const struct change_row *change);
 enum { VERSION_KEY_MAX = 2 + KEY_SIZE_MAX + POSITION_SIZE };
 struct slice version_key(struct slice key, struct kv_position at,
                          unsigned char out[VERSION_KEY_MAX]);
-/* Every 32nd version of a key has a row in TABLE_VERSIONS, and so has each put that creates a
- * deleted key again.  A read of an old revision finds the nearest such change by one search, and
- * then follows at most this many links from one change to the previous one. */
+/* TABLE_VERSIONS indexes every 32nd version of a key, and every put that recreates a deleted key.
+ * A read of an old revision finds the nearest indexed change with one search.  From there it
+ * follows at most this many links, each from one change to the previous one. */
 enum { VERSION_STRIDE = 32 };
 /* Returns true if `change` is one of the changes that have a row in TABLE_VERSIONS. */
 bool change_row_is_indexed(const struct change_row *change);
@@ -82,12 +83,12 @@ enum { LEASE_ID_SIZE = 8, LEASE_ROW_SIZE = 49 };
 /* Returns the most bytes that deleting a key can add to the state's file.  The put that creates the
  * key is charged this amount in advance, so that a delete never fails for lack of space. */
 uint64_t delete_charge(size_t key_size);
-/* Returns the most bytes that a put can add to the state's file.  Returns 0 for a delete, which was
- * paid for when its key was created. */
+/* Returns the most bytes that a put can add to the state's file.  Returns 0 for a delete, because
+ * the space for the delete was already counted when the key was created. */
 uint64_t change_row_charge(const struct change_row *change);
-/* Returns how many more bytes an imported key (mvcc_load) can add to the state's file than an
- * ordinary put.  Its row goes into the middle of TABLE_REVISIONS, where page splits leave pages
- * half empty. */
+/* Returns the extra bytes that importing a key (mvcc_load) can add to the state's file, compared
+ * with an ordinary put.  An imported row goes into the middle of TABLE_REVISIONS, where page splits
+ * leave pages half empty. */
 uint64_t load_surcharge(size_t key_size, size_t value_size);
 /* Returns how many bytes a key and its value count toward the quota, or 0 if `row` is NULL. */
 uint64_t key_data_bytes(size_t key_size, const struct index_row *row);

@@ -1,9 +1,9 @@
-/* tables.c - reads and writes rows through three layers: the open write buffer, the sealed write
- * buffer that is being flushed, and the store.
+/* tables.c - reads and writes rows through three layers.  From newest to oldest, they are the open
+ * write buffer, the sealed write buffer that is being flushed, and the store.
  *
- * A walk merges the layers.  It keeps a position in each layer, and the first of those three keys
- * is the walk's current key.  If several layers have that key, the row comes from the newest layer,
- * and the next step advances all of them. */
+ * A walk is an iterator that merges the layers.  It keeps a position in each layer, and its current
+ * key is whichever of the three keys comes first.  If several layers have that key, the row comes
+ * from the newest layer, and the next step advances all of those layers. */
 #include "tables.h"
 
 #include <holdfast/checksum.h>
@@ -135,8 +135,9 @@ static enum err take_store(struct walk *walk, enum err err)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-/* Makes the first key among the store and the two write buffers the walk's current key.  The layers
- * are visited from oldest to newest, so for equal keys the newest row wins. */
+/* Compares the positions of the store and the two write buffers, and makes the key that comes first
+ * the walk's current key.  These layers are visited from oldest to newest, so for equal keys the
+ * newest row wins. */
 static void choose_current(struct walk *walk)
 {
     walk->sources = walk->store_has ? IN_STORE : 0;
@@ -198,9 +199,9 @@ enum err walk_skip_keys(struct walk *walk, uint64_t *n)
     return err;
 }
 
-/* Sets *start to the key at which a walk over `range` seeks first.  An empty key means the first
- * row of the table, or the last row for a backward walk.  Returns true if the walk must skip *start
- * itself. */
+/* Sets *start to the key at which an iteration over `range` begins.  An empty key means the first
+ * row of the table, or the last row when iterating backward.  Returns true if the key *start itself
+ * must be skipped. */
 static bool find_start(const struct walk_range *range, struct slice *start)
 {
     struct slice after = range->after;

@@ -64,7 +64,8 @@ static inline void tables_release(struct tables *tables, size_t mark)
         tables->store->ops->release(tables->store, mark);
 }
 
-/* Empties the cache tables->gaps of key ranges without rows, and frees its memory. */
+/* Clears `tables->gaps`, the cache of key ranges that are known to be empty, and frees its
+ * memory. */
 void tables_forget_gaps(struct tables *tables);
 
 /* Writes `row` under `key` in a replicated table, and updates the checksum tables->sum.  `old` must
@@ -108,16 +109,16 @@ struct walk {
     enum state_table table;
     struct walk_range range;
     const struct state_store_ops *ops;
-    /* The walk's position in the open and in the sealed write buffer, or NULL where a buffer has no
-     * further key in the range. */
+    /* The walk's position in each of the two write buffers: first the open one, then the sealed one
+     * that is being flushed.  An element is NULL if its buffer has no further key in the range. */
     struct buffer_node *nodes[2];
     struct state_cursor *cursor;
     /* True if the store's cursor is on a row in the range, which `store_key` and `store_row`
      * hold. */
     bool store_has;
     struct slice store_key, store_row;
-    /* A bit for each layer that is positioned at `key`: bit 0 for the open buffer, bit 1 for the
-     * sealed buffer, and bit 2 for the store. */
+    /* Says which layers have a row at `key`: bit 0 for the write buffer that takes new writes, bit
+     * 1 for the write buffer that is being flushed, and bit 2 for the store. */
     unsigned sources;
 };
 
@@ -131,9 +132,9 @@ MUST_CHECK enum err walk_next(struct walk *walk);
  * direction. */
 MUST_CHECK enum err walk_jump(struct walk *walk, struct slice key);
 MUST_CHECK enum err walk_skip_tombstones(struct walk *walk);
-/* Advances a forward walk by at most *n existing keys, and sets *n to the number that it advanced.
- * This counts keys much faster than walk_next.  It stops before the next key that is in a write
- * buffer, and so may not advance at all.  The walk must have `keys_only` set. */
+/* Advances a forward walk by at most *n existing keys, and sets *n to the number of keys skipped.
+ * This counts keys much faster than walk_next.  The walk stops before the next key that is in a
+ * write buffer, and so may not advance at all.  The walk must have `keys_only` set. */
 MUST_CHECK enum err walk_skip_keys(struct walk *walk, uint64_t *n);
 void walk_close(struct walk *walk);
 

@@ -12,9 +12,9 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/kv.h>
 
-/* A new revision is never older than the previous one, unless the previous one is compacted.  That
- * exception lets an operator recover from a leader whose clock was far ahead: after compacting the
- * whole history, revisions get correct times again. */
+/* The time of a new revision is never earlier than that of the previous revision, unless the
+ * previous revision is compacted.  The exception lets an operator recover from a leader whose clock
+ * was far ahead: once the whole history is compacted, new revisions get correct times again. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
 {
     uint64_t earliest_ms = mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0;
@@ -45,8 +45,8 @@ enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time
 }
 
 /* Finds the last revision at or before `time_ms` by binary search.  The caller must set *found to
- * the oldest readable revision and its time.  Returns ERR_COMPACTED if even that one is too
- * late. */
+ * the oldest readable revision and its time.  Returns ERR_COMPACTED if even the oldest revision is
+ * later than `time_ms`. */
 static enum err find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *found)
 {
     for (uint64_t high = mvcc_readable_revision(mvcc); found->revision < high;) {

@@ -9,11 +9,11 @@
 
 /* Returns the oldest revision that a new read may ask for, with its time. */
 struct moment mvcc_oldest(const struct mvcc *mvcc);
-/* Finds the wall-clock time of `revision`.  Returns ERR_COMPACTED if the revision is before the
- * compaction revision, and ERR_OUT_OF_RANGE if it does not exist yet. */
+/* Finds the wall-clock time at which `revision` was written.  Returns ERR_COMPACTED if the revision
+ * is older than the last compaction, and ERR_OUT_OF_RANGE if it does not exist yet. */
 MUST_CHECK enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time_ms);
-/* Finds the revision that a time, an age or a revision number refers to.  The comment of
- * statemachine_resolve has the contract. */
+/* Finds the revision that a time, an age or a revision number refers to.  See statemachine_resolve
+ * for the details and the errors. */
 MUST_CHECK enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms,
                                  struct moment *out);
 /* Sets the time of the next revision from the time stamp of its log entry.  Must be called before

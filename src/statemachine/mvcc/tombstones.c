@@ -1,9 +1,10 @@
 /* tombstones.c - moves a scan past tombstones: deleted keys that are still in the write buffer.
  *
- * A transaction may read only a limited amount, but tombstones cannot count toward that limit.
- * Their number depends on when each node has flushed, and all nodes must get the same result.  So
- * passing them must be cheap.  A long run of tombstones is scanned once and then remembered as an
- * empty range, which later scans jump over (key_gaps.h). */
+ * A transaction may read only a limited amount.  Tombstones must not count toward that limit,
+ * because their number depends on when each node last flushed, and all nodes must get the same
+ * result.  With no limit on them, skipping tombstones has to be cheap.  So a long run of tombstones
+ * is scanned once and then remembered as an empty range, which later scans jump over
+ * (key_gaps.h). */
 #include "tombstones.h"
 
 #include "key_gaps.h"
@@ -12,8 +13,9 @@
 #include <holdfast/blob.h>
 #include <holdfast/slice.h>
 
-/* A run of deleted keys is remembered only if passing it cost at least as much time as one search.
- * Stepping over a shorter run is faster than the search that would jump over it. */
+/* A run of deleted keys is recorded as a gap, which later scans jump over, only if stepping through
+ * the run took at least as long as one lookup.  The jump itself costs a lookup, so it would not pay
+ * for a shorter run. */
 enum { GAP_WORK_MIN = WORK_LOOKUP };
 
 /* Moves `walk` past the deleted key that it is on.  If that key lies in a range that `gaps` records

@@ -20,8 +20,8 @@
 
 #include <stdlib.h>
 
-/* Subtracts the cost of one change from the time budget `*work`, in proportion to the memory that
- * the change adds to the write buffer.  That is the value, and up to four tree nodes that each
+/* Subtracts the cost of one change from the time budget `*work`.  The cost is proportional to the
+ * memory that the change adds to the write buffer: its value, and up to four tree nodes that each
  * contain the key. */
 static void spend_work(const struct change_row *change, uint64_t *work)
 {
@@ -80,8 +80,9 @@ static struct index_row index_row_of(const struct change_row *change)
 
 /* ---- puts and deletes */
 
-/* Returns a checksum of one put, for mvcc->puts_sum.  Nodes compare that sum, and so detect a
- * difference even in a version that has since been replaced, but can still be read. */
+/* Returns a checksum of one put, which is added to `mvcc->puts_sum`.  By comparing that sum, nodes
+ * detect differences not only in current values, but also in old versions that can still be
+ * read. */
 static uint64_t put_checksum(struct slice key, const struct index_row *row)
 {
     return checksum(row->value_checksum + row->at.revision + row->lease, key);
@@ -178,9 +179,9 @@ enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
     return OK;
 }
 
-/* No read sees the delete that this function inserts.  But compaction finds old versions only
- * through the changes that replace them, so without the delete the key's value would stay
- * forever. */
+/* The delete that this function inserts into the history is invisible to reads.  It is needed
+ * because compaction finds an old version only through the change that replaced it, so the key's
+ * value would otherwise stay forever. */
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work)
 {
@@ -194,8 +195,8 @@ void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *be
 
 /* ---- rolling back */
 
-/* When a put that created a deleted key again is rolled back, lists the key in TABLE_DELETED again.
- * Does nothing if compaction has meanwhile removed the row of the earlier delete. */
+/* Helps to roll back the put `change`.  If the put recreated a deleted key, this function adds the
+ * key back to TABLE_DELETED, unless compaction has meanwhile removed the key's tombstone. */
 static enum err restore_deleted(struct mvcc *mvcc, const struct change_row *change)
 {
     unsigned char buf[POSITION_SIZE];

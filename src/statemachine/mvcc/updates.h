@@ -1,4 +1,5 @@
-/* updates.h - changes keys in the next revision, and commits that revision or rolls it back.
+/* updates.h - writes changes of keys into the next, uncommitted revision, and commits that revision
+ * or rolls it back.
  *
  * Reads do not see the changes until mvcc_commit. */
 #ifndef STATEMACHINE_MVCC_UPDATES_H
@@ -21,28 +22,32 @@ MUST_CHECK enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct i
  * in TABLE_KEYS. */
 void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                  uint64_t *work);
-/* mvcc_undo calls this function for each change that it rolls back.  `had` is the lease that the
- * change gave to `key`, and `has` is the lease that the key has again.  0 means no lease. */
+/* A callback that mvcc_undo calls for each change that it rolls back.  `had` is the lease of `key`
+ * before the rollback, and `has` is its lease afterwards.  0 means no lease. */
 typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t has);
-/* Rolls back the last change of the uncommitted revision, and reports the key's leases to `fn`. */
+/* Rolls back the last change of the uncommitted revision.  Passes to `fn` the leases that the key
+ * had before and after the rollback. */
 MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work);
-/* Makes the uncommitted revision readable before it is finished.  The caller promises that all its
- * remaining changes are deletes of the keys from `lower` up to `upper`.  Reads of the revision then
- * skip that range, and need not wait for a delete that may take seconds. */
+/* Makes the uncommitted revision readable before it is finished.  The caller promises that the
+ * revision's remaining changes only delete the keys from `lower` up to `upper`.  Reads at that
+ * revision treat the range as empty, and so need not wait for a deletion that may take seconds. */
 void mvcc_publish_range_delete(struct mvcc *mvcc, struct slice lower, struct slice upper);
-/* Makes the uncommitted revision readable early, when its remaining changes only delete the keys
- * that are bound to `lease`.  Reads of the revision then skip those keys. */
+/* Lets reads see the uncommitted revision before it is finished.  The caller promises that the
+ * revision's remaining changes only delete the keys that are bound to `lease`.  Reads of the
+ * revision then skip those keys. */
 void mvcc_publish_lease_end(struct mvcc *mvcc, uint64_t lease);
-/* Finishes the next revision, so that reads see it.  If no key was changed, no revision is made. */
+/* Completes the uncommitted revision, so that reads see it.  If no key was changed, no revision is
+ * created. */
 void mvcc_commit(struct mvcc *mvcc);
-/* Inserts a key that is imported from etcd at its old revision, item->revision, without making a
- * new revision.  The key must not exist, item->revision must not be in the future, and the whole
- * history must be compacted (mvcc_jump).  `sub` becomes the change's number within its revision,
- * and must be higher than that of any change so far. */
+/* Inserts a key that is imported from etcd, and makes no new revision.  The change is stored under
+ * the key's original revision, `item->revision`, which must not be in the future.  The key must not
+ * exist, and the whole history must be compacted (mvcc_jump).  `sub` becomes the change's sequence
+ * number within its revision, and must be higher than that of any change so far. */
 MUST_CHECK enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
                               struct index_row *after, uint64_t *work);
 /* Removes a key during an import from etcd, without making a new revision.  `before` is the key's
- * row in TABLE_KEYS.  The rules of mvcc_load for `sub` and for the history apply here too. */
+ * row in TABLE_KEYS.  As for mvcc_load, the whole history must be compacted, and `sub` must be
+ * higher than that of any change so far. */
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work);
 void mvcc_fini(struct mvcc *mvcc);

@@ -1,9 +1,11 @@
-/* versions.c - finds the version that a key has at a position in the history (a *view*).
+/* versions.c - finds the version that a key had at a given position in the history.  The code calls
+ * that position the *view*.
  *
  * The search starts at the key's latest change, which TABLE_KEYS or TABLE_DELETED points to.  It
- * follows the links to earlier changes of that key until it reaches one before the view.  So its
- * cost does not depend on changes to other keys.  If the key itself has changed often, one search
- * in TABLE_VERSIONS skips to within VERSION_STRIDE links of the view. */
+ * follows the links to earlier changes of that key until it reaches a change before the view.  So
+ * its cost does not depend on changes to other keys.  If the key itself has changed often, one
+ * lookup in TABLE_VERSIONS skips ahead, so that at most VERSION_STRIDE links remain to be
+ * followed. */
 #include "versions.h"
 
 #include "work.h"
@@ -14,8 +16,8 @@
 
 #include <sys/param.h>
 
-/* A read of an old revision follows this many links to earlier changes before it searches
- * TABLE_VERSIONS for a shortcut.  Most such reads have found their version by then. */
+/* To read a key at an old revision, we step backward through the key's changes.  After this many
+ * steps, we look in TABLE_VERSIONS for a shortcut.  Most reads have found their version by then. */
 enum { STEPS_BEFORE_SHORTCUT = 2 };
 
 struct version version_of(const struct change_row *change)
@@ -84,8 +86,8 @@ enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *ve
 }
 
 /* Values are stored in the order in which they were written, so the values of adjacent keys may lie
- * anywhere in the file.  Reading ahead in the file would not find them, so each is requested
- * here. */
+ * anywhere in the file.  Sequential read-ahead would miss them, so this function prefetches each
+ * value individually. */
 enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct slice after,
                               uint64_t n, uint64_t *work)
 {
@@ -114,9 +116,9 @@ enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct
     return err;
 }
 
-/* Skips most of a long chain of changes of `key`.  Moves *at back to the key's oldest change that
- * is listed in TABLE_VERSIONS and is not before the position `view`.  Leaves *at as it is if there
- * is no such change before *at. */
+/* Speeds up a search backward through a long history of `key`.  TABLE_VERSIONS lists some of the
+ * key's changes.  This function moves *at back to the oldest listed change at or after the position
+ * `view`.  If no listed change lies between `view` and *at, it leaves *at unchanged. */
 static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct kv_position *at, uint64_t *work)
 {
@@ -138,8 +140,9 @@ static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct
     return err;
 }
 
-/* Follows the changes of `key` backward from *link, until *link refers to a change before the
- * position `view`.  If the key has no such change, link->at.revision becomes 0. */
+/* Each change of a key links to the key's previous change.  This function follows those links from
+ * *link, until *link refers to a change of `key` that lies before the position `view` in the
+ * history.  If there is no such change, link->at.revision becomes 0. */
 static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                             struct change_link *link, uint64_t *work)
 {

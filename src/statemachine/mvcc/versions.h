@@ -1,6 +1,6 @@
-/* versions.h - finds the version that one key has at a position in the history.
+/* versions.h - finds the version of a key at a given position in the history.
  *
- * A `view` is such a position.  It includes all changes before it (kv.h). */
+ * The parameter `view` is that position.  A read at `view` sees all changes before it (kv.h). */
 #ifndef STATEMACHINE_MVCC_VERSIONS_H
 #define STATEMACHINE_MVCC_VERSIONS_H
 
@@ -19,12 +19,13 @@ struct version {
     struct slice value;
 };
 
-/* Finds the version that `key` has at the position `view`.  Returns ERR_KEY_NOT_FOUND if the key
- * does not exist there.  Call mvcc_read_value to get the value. */
+/* Finds the version of `key` that is current at `view`, a position in the history.  Returns
+ * ERR_KEY_NOT_FOUND if the key does not exist at that position.  Call mvcc_read_value to get the
+ * value. */
 MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct version *out, uint64_t *work);
 /* Like mvcc_find, but starts at the change of `key` at position `from`, and follows the key's
- * changes backward.  If that change is a put, it must not lie before the position `view`. */
+ * changes backward.  If the change at `from` is a put, `from` must not be earlier than `view`. */
 MUST_CHECK enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                      struct kv_position from, struct version *out, uint64_t *work);
 /* Refers to one change of a key, which is a put or a delete.  If `at.revision` is 0, no change is
@@ -34,8 +35,10 @@ struct change_link {
     bool is_put;
 };
 /* Finds the last change of `key` before the position `view`, even if that change is a delete.  If
- * it is a delete before mvcc->horizon, compaction may have removed its row.  Unlike mvcc_find, this
- * function does not hide keys that a large delete in progress has yet to reach. */
+ * it is a delete before mvcc->horizon, compaction may have removed its row.
+ *
+ * A large delete runs in steps.  mvcc_find already hides the keys that such a delete has not
+ * reached yet, but this function does not. */
 MUST_CHECK enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                    struct change_link *out, uint64_t *work);
 /* Sets version->value, unless it is set already.  The value points into the store or the write

@@ -20,8 +20,8 @@ enum {
     WORK_CHANGE = 4,  /* The cost of stepping to the next row of TABLE_REVISIONS and decoding it. */
     WORK_LOOKUP = 16, /* The cost of one search for a key in a table. */
     WORK_PERMISSION = 8,   /* The cost of finding a key in a client's permissions. */
-    WORK_READ_BYTES = 256, /* Verifying and copying this many bytes costs one unit. */
-    WORK_MATCH_STEPS = 16, /* This many steps of pattern_matches cost one unit. */
+    WORK_READ_BYTES = 256, /* The cost of verifying and copying this many bytes is 1. */
+    WORK_MATCH_STEPS = 16, /* The cost of this many steps of pattern_matches is 1. */
     /* The store splits a key into segments of KEY_SEGMENT_SIZE bytes.  This is the extra cost of
      * each segment after the first. */
     WORK_SEGMENT = 4 * WORK_LOOKUP,
@@ -32,7 +32,8 @@ static inline uint64_t key_extra_segments(struct slice key)
     return key.size > KEY_SEGMENT_SIZE ? (key.size - 1) / KEY_SEGMENT_SIZE : 0;
 }
 
-/* Returns how much more time it takes to find or skip `key` than a short key, in units of work. */
+/* Returns the extra processor time that finding or skipping `key` takes, compared with a short key.
+ * The unit is about 50 ns. */
 static inline uint64_t key_extra_work(struct slice key)
 {
     return WORK_SEGMENT * key_extra_segments(key);
@@ -44,16 +45,17 @@ static inline void work_spend(uint64_t *work, uint64_t amount)
     *work -= amount < *work ? amount : *work;
 }
 
-/* Returns the total cost of the store's reads that callers cannot predict, in units of about
- * 50 ns: waits for the disk, and verifying the segments of long keys.  The store measures both. */
+/* Returns the total cost of the two parts of the store's reads that callers cannot predict: waiting
+ * for the disk, and verifying the segments of long keys.  The unit is about 50 ns. */
 static inline uint64_t store_work(const struct state_store *store)
 {
     return WORK_PER_US * store->waited_us + WORK_LOOKUP * store->verified_segments;
 }
 
-/* Subtracts `amount` from the time budget `*work`, plus any time that the store has waited for the
- * disk or spent on long keys since the last call.  Every loop that reads rows must call this
- * function, or a slow disk would let the loop run far beyond its budget. */
+/* Subtracts `amount` from the time budget `*work`.  Also subtracts the time that the store has
+ * spent since the last call on waiting for the disk and on verifying long keys.  Every loop that
+ * reads rows must call this function.  Otherwise a slow disk would make the loop run far beyond its
+ * budget. */
 static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount)
 {
     uint64_t total = store_work(mvcc->tables.store);

@@ -17,8 +17,8 @@
 #include <sys/param.h>
 
 enum {
-    /* Each node also costs malloc's header of 16 bytes, and one element in the array of changes
-     * that a flush builds. */
+    /* The memory that each tree node costs beyond its own size: malloc's header of 16 bytes, and
+     * one element in the array of changes that a flush builds. */
     NODE_OVERHEAD = 16 + sizeof(struct state_change),
     PAGE_SHARES = 16,
     /* LMDB stores a row above this size in overflow pages of its own.  Deleting the row frees those
@@ -29,9 +29,10 @@ enum {
     NEIGHBOUR_REVISIONS = 4,
 };
 
-/* Compares the keys of two nodes, by their cached first bytes (`head`) if possible.  Those are
- * padded with zeros, so "a" and "a\0" have equal heads.  If the heads are equal and one key fits
- * entirely into its head, that key is a prefix of the other, and the shorter key sorts first. */
+/* Compares the keys of two tree nodes.  Each node caches the first bytes of its key in `head`,
+ * which usually decides the order.  A head is padded with zeros, so "a" and "a\0" have equal heads.
+ * If the heads are equal and one key fits entirely into its head, that key is a prefix of the
+ * other, and the shorter key sorts first. */
 static inline int node_compare(const struct buffer_node *a, const struct buffer_node *b)
 {
     for (int i = 0; i < BUFFER_HEAD; i++)
@@ -94,7 +95,8 @@ static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *
     bool is_beyond_next = backward ? next_order < 0 : next_order > 0;
     if (is_beyond_next)
         return false;
-    /* A key between two adjacent nodes becomes a child of whichever has no child on that side. */
+    /* If the key lies between `finger` and `next`, it must be inserted below one of the two.  Use
+     * `finger` if its child on the key's side is empty, and `next` otherwise. */
     const struct buffer_node *child = backward ? RB_LEFT(finger, link) : RB_RIGHT(finger, link);
     if (next_order == 0 || child != NULL)
         *out = (struct place){ next, next_order };
@@ -164,8 +166,9 @@ static void account(struct write_buffer *buffer, enum state_table table,
     uint64_t segments = 1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE;
     if (!is_appended)
         buffer->segments += (uint64_t)sign * segments;
-    /* state_row_charge assumes that rows of TABLE_REVISIONS are appended.  A row in the middle of
-     * that table can split a page, so it needs as much space as a row of TABLE_KEYS. */
+    /* For TABLE_REVISIONS, state_row_charge estimates a row's disk space on the assumption that the
+     * row is appended.  A row in the middle of that table can split a page, so estimate it like a
+     * row of TABLE_KEYS. */
     enum state_table charged_as = table == TABLE_REVISIONS && !is_appended ? TABLE_KEYS : table;
     if (!node->tombstone)
         buffer->charge +=
@@ -183,8 +186,9 @@ static bool has_neighbour(struct buffer_node *node)
            (after != NULL && after->head[0] - node->head[0] <= NEIGHBOUR_REVISIONS);
 }
 
-/* Estimates how much of an existing LMDB page a flush must rewrite for `node`, where PAGE_SHARES is
- * a whole page.  A row that is appended to TABLE_REVISIONS fills new pages, and rewrites none. */
+/* Estimates how much of an existing LMDB page a flush must rewrite for `node`.  A result of
+ * PAGE_SHARES means a whole page.  A row that is appended to TABLE_REVISIONS goes into a new page,
+ * so its result is 0. */
 static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table table,
                              struct buffer_node *node)
 {
@@ -253,7 +257,8 @@ static void remove_node(struct write_buffer *buffer, enum state_table table,
 }
 
 /* Allocates a node with the key, the flags and the row size of `wanted`, and inserts it at `place`.
- * If a node with that key exists, it is freed.  The caller fills in the row. */
+ * An existing node with the same key is replaced and freed.  The caller fills in the new node's
+ * row. */
 static struct buffer_node *add_node(struct write_buffer *buffer, enum state_table table,
                                     const struct buffer_node *wanted, struct place place)
 {

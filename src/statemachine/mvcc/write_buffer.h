@@ -17,7 +17,7 @@
 
 #include <bsd/sys/tree.h>
 
-/* How many 64-bit words from the start of its key each tree node caches in `head`. */
+/* The number of 64-bit words in `head`, where each tree node caches the start of its key. */
 enum { BUFFER_HEAD = 2 };
 
 struct buffer_node {
@@ -30,12 +30,12 @@ struct buffer_node {
     const unsigned char *key;
     uint16_t key_size;
     /* An estimate of how much of an existing LMDB page a flush must rewrite for this row, in
-     * sixteenths (PAGE_SHARES).  Neighbouring rows share a page, so each of them counts only a
-     * part. */
+     * sixteenths of a page (PAGE_SHARES).  Neighbouring rows lie in the same page, so each row
+     * accounts for only a fraction of the page. */
     uint8_t page_share;
     bool tombstone : 1;
     /* True if neither the store nor an older write buffer has this key.  Deleting the key then
-     * simply removes this node, and leaves no tombstone. */
+     * simply removes it from this buffer, and leaves no tombstone. */
     bool is_new : 1;
     uint32_t row_size;     /* A deleted key (a tombstone) has a row of size 0. */
     unsigned char bytes[]; /* Holds the key, followed by the row. */
@@ -58,17 +58,17 @@ struct write_buffer {
     /* These totals measure the buffer's memory and the size of its flush.  buffer_usage_of copies
      * them to the fields of the same names in struct buffer_usage (statemachine.h). */
     uint64_t bytes, appended_bytes, charge, segments, freed_bytes;
-    /* Estimates of the LMDB pages that a flush rewrites, in sixteenths of a page: in
-     * TABLE_REVISIONS, and in all other tables. */
+    /* Estimates of how many LMDB pages a flush rewrites, in sixteenths of a page.  The first field
+     * is for TABLE_REVISIONS, and the second for all other tables. */
     uint64_t revisions_page_shares, index_page_shares;
-    /* A caller sets this while it changes consecutive keys.  Many of those share one LMDB page,
-     * which lowers the estimate of the pages that the flush will rewrite. */
+    /* A caller sets this while it changes consecutive keys.  Such keys often share an LMDB page, so
+     * the buffer then estimates fewer pages for the flush to rewrite. */
     bool writes_adjacent_keys;
-    /* A caller sets this while it inserts rows into the middle of TABLE_REVISIONS.  Unlike appended
-     * rows, those make the flush rewrite existing pages. */
+    /* A caller sets this flag while it inserts rows into the middle of TABLE_REVISIONS.  Such rows
+     * make the flush rewrite existing pages, which appended rows do not. */
     bool inserts_old_changes;
-    /* Before a caller deletes a row from TABLE_REVISIONS, it sets this to the row's approximate
-     * size, for the estimate of the pages that the flush will rewrite. */
+    /* The approximate size of the row that is about to be deleted from TABLE_REVISIONS.  The caller
+     * sets it before the delete.  It is used to estimate how many pages the flush will rewrite. */
     size_t swept_bytes;
 };
 
@@ -96,8 +96,9 @@ struct buffer_node *buffer_seek(struct write_buffer *buffer, enum state_table ta
  * NULL at the end of the table. */
 struct buffer_node *buffer_step(struct buffer_node *node, bool backward);
 
-/* Describes all rows and tombstones as changes for the state store, sorted by table and key.  `out`
- * must have buffer->n elements.  The changes point into the buffer. */
+/* Fills `out` with one change for each row and tombstone in the buffer, sorted by table and key,
+ * for writing to the state store.  `out` must have room for `buffer->n` elements.  The changes
+ * point into the buffer. */
 void buffer_changes(struct write_buffer *buffer, struct state_change *out);
 
 static inline struct slice buffer_key(const struct buffer_node *node)

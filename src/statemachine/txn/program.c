@@ -7,10 +7,10 @@
  *   2. Some programs get a trial run, which is rolled back (see needs_trial).
  *   3. The remaining operations are applied.
  *
- * Guards must see the state from before the program, so they all run before the first change.
- * After a change, they would have to read an old revision, which also visits deleted keys.  Nodes
- * remove those at different times, so that work could not count toward the limit on a program's
- * reads. */
+ * Guards must see the state from before the program, so they all run before the first change.  A
+ * guard that ran later would have to read an old revision, and would step over deleted keys.  Each
+ * node purges deleted keys at its own time.  The cost of the read would thus differ between nodes,
+ * and could not count toward the limit on a program's reads. */
 #include "program.h"
 
 #include "../lease/lease_store.h"
@@ -61,9 +61,9 @@ size_t program_run_bytes(const struct program_run *run)
     return run->values.size + run->page.items.size;
 }
 
-/* Returns how much a transaction may read if its log entry is not marked as expensive, in units of
- * work (estimated processor time).  The limit is the cost of reading one full page of a list, plus
- * an allowance for each operation and its value. */
+/* Returns the limit on the reads of a transaction whose log entry is not marked as expensive.  The
+ * limit is in units of work, which estimate processor time.  It covers reading one full page of a
+ * key listing, plus an allowance for each operation and its value. */
 static int64_t ordinary_read_max(const struct command *command)
 {
     enum { FIXED = PAGE_BYTES_MAX / WORK_READ_BYTES, PER_OP = 1 + WORK_ITEM + WORK_LOOKUP };
@@ -73,8 +73,8 @@ static int64_t ordinary_read_max(const struct command *command)
     return (int64_t)work;
 }
 
-/* Returns to the first operation, and discards what the operations have read and returned so far.
- */
+/* Resets the transaction to its first operation, and discards what its operations have read and
+ * returned so far. */
 static void rewind_run(struct program_run *run)
 {
     run->next = 0;
@@ -117,10 +117,12 @@ static bool can_fail(const struct kv_op *op)
 
 /* Returns true if the transaction needs a trial run before it is applied.
  *
- * Deleting a million keys and rolling that back would hold up all other writes for seconds, and a
- * client could repeat it at will.  So a transaction that can still fail after a range delete is
- * tried first.  The trial deletes only those keys of the range that other operations name, and is
- * then rolled back.  A revert gets a trial too, which only checks its condition and its size. */
+ * Deleting a million keys and then rolling back would hold up all other writes for seconds, and a
+ * client could repeat that at will.  So a transaction that can still fail after a range delete gets
+ * a trial run first.  In the trial, a range delete removes only the keys that the transaction's
+ * other operations name.  The trial is then rolled back.
+ *
+ * A KV_REVERT also gets a trial run, which checks only the revert's condition and size. */
 static bool needs_trial(const struct command *command)
 {
     bool deletes_range = false;
@@ -165,9 +167,9 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work };
-    /* The first pass has already evaluated the guards (the conditions), and has given the
-     * operations that they skip the result type KV_SKIP.  Neither kind needs to run in a later
-     * pass. */
+    /* The first pass over the operations has evaluated the guards (the conditions), and has marked
+     * the operations that they skip as KV_SKIP.  Later passes run neither the guards nor the
+     * skipped operations. */
     if (run->has_run_guards && is_branch(step.result->type)) {
         run->next++;
         return OK;
@@ -188,10 +190,13 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     return err;
 }
 
-/* Lets reads see the transaction's revision while a large delete is still running.  A linearizable
- * read must see this entry, and would otherwise wait seconds for a million deletes.  If the delete
- * of a range, or of a lease's keys, is the last operation, nothing can fail any more.  Reads then
- * get the final result by skipping those keys. */
+/* Makes the transaction's revision visible to reads while its large delete is still running.
+ * Otherwise a linearizable read, which must see this log entry, could wait seconds while a million
+ * keys are deleted.
+ *
+ * This is done only if the last operation deletes a range or a lease's keys, because the
+ * transaction can then no longer fail.  Reads skip the keys that are being deleted, and so see the
+ * final result. */
 static void publish_delete_early(struct statemachine *sm, const struct program_run *run,
                                  const struct command *command)
 {
@@ -218,9 +223,9 @@ enum err program_roll_back(struct statemachine *sm, uint64_t *work)
     return err;
 }
 
-/* After the transaction has failed with ERR_TOO_LARGE, returns the class of cost that its log entry
- * would need in order to get further.  If that differs from the entry's class, the leader proposes
- * the transaction again as an expensive write. */
+/* Returns the cost class that the transaction needs in order to get past the operation that failed
+ * with ERR_TOO_LARGE.  If that class differs from run->cost, the leader proposes the transaction
+ * again as an expensive write. */
 static enum write_cost needed_cost(const struct program_run *run)
 {
     enum kv_op_type type = run->outcome.results[run->next].type;

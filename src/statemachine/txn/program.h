@@ -1,12 +1,12 @@
 /* program.h - runs a transaction, pausing whenever its time budget is spent.
  *
  * Every write of keys is a *program*: a list of operations that is applied completely or not at all
- * (command_program.h).  The end of a lease runs as a program with one operation, which deletes the
- * lease's keys.
+ * (command_program.h).  When a lease ends, its keys are deleted by a program with a single
+ * operation.
  *
  * A program writes its changes straight into the next revision, which readers do not see yet.  If
- * an operation fails, the changes are rolled back.  So a program needs no memory in proportion to
- * what it changes. */
+ * an operation fails, the changes are rolled back.  So a program's own memory does not grow with
+ * the amount of data that it changes. */
 #ifndef STATEMACHINE_TXN_PROGRAM_H
 #define STATEMACHINE_TXN_PROGRAM_H
 
@@ -30,34 +30,39 @@ struct program_run {
     enum write_cost cost;
     /* The latest revision when the transaction began, or 0 if no transaction is in progress. */
     uint64_t revision;
-    /* The oldest revision that the transaction reads.  Only a revert reads before `revision`. */
+    /* The oldest revision that the transaction reads.  It equals `revision` unless the transaction
+     * reverts keys to an earlier revision. */
     uint64_t oldest;
     uint32_t changes; /* How many puts and deletes the transaction has made so far. */
-    /* The space that a revert will need, which it adds up before it changes anything. */
+    /* The disk space that a revert will need.  The revert computes this total before it changes any
+     * key. */
     struct growth growth;
     /* False during the first pass over the operations, which evaluates only the conditions
      * (guards).  Afterwards, outcome.results shows which operations the guards have skipped. */
     bool has_run_guards;
-    /* True during a trial run, which finds out cheaply whether the transaction would fail, and is
-     * then rolled back.  needs_trial in program.c explains when one is made. */
+    /* True during a trial run, which is rolled back afterwards.  It finds out cheaply whether the
+     * transaction would fail.  needs_trial in program.c explains which transactions get a trial
+     * run. */
     bool is_trial;
     uint32_t next; /* The index of the operation that is running, or that runs next. */
-    /* True if that operation has handled only part of its range of keys, and must be continued. */
+    /* True if the operation at index `next` has handled only part of its range of keys, and must be
+     * continued. */
     bool in_range;
-    /* The keys of the current operation's range that were fetched last. */
+    /* The most recently fetched page of keys from the current operation's range. */
     struct list_result page;
     /* The offset in `page` of the next key to handle, for an operation that pauses within a
      * page. */
     size_t page_at;
     uint64_t range_keys; /* How many keys of its range the current operation has examined so far. */
-    /* How many ranges the transaction has used.  It fails above PROGRAM_RANGES_MAX. */
+    /* How many key ranges the transaction has compared, listed or deleted.  The transaction fails
+     * if this exceeds PROGRAM_RANGES_MAX. */
     uint64_t ranges;
     /* How much the transaction may read in all, and how much of that is left.  Both are in units of
      * work (estimated processor time).  The transaction fails if `read_left` becomes negative. */
     int64_t read_max, read_left;
-    /* A trial run does not really delete ranges.  `hidden` has the indexes of the range deletes
-     * that it has passed, so that later operations can treat the keys in those ranges as
-     * deleted. */
+    /* A trial run (see `is_trial`) does not really delete ranges.  Instead, `hidden` lists the
+     * indexes of the range-delete operations so far, and later operations treat the keys in those
+     * ranges as deleted. */
     uint32_t n_hidden, hidden[PROGRAM_RANGES_MAX];
     /* The results so far.  Once `outcome.err` is set, the transaction is being rolled back. */
     struct command_result outcome;
@@ -67,14 +72,14 @@ struct program_run {
 };
 
 /* Begins or continues a COMMAND_PROGRAM or COMMAND_END_LEASE, until the time budget `*work` is
- * spent. The caller must have checked the command's permissions.
+ * spent.  The caller must have checked the command's permissions.
  *
- * When the command is finished, run->revision is 0 and `result` has the outcome, which points into
- * `run`.  The caller must then call mvcc_commit.  If the command fails, the reason is in
- * result->err.
+ * When the command is finished, `run->revision` is 0, and the caller must call mvcc_commit.
+ * `result` then has the outcome, and points into `run`.
  *
- * The function itself returns only errors of the store, and ERR_COMPACTED if a compaction has
- * deleted versions that a paused read-only transaction needs. */
+ * A failure of the command is reported in `result->err`, not in the return value.  The function
+ * returns an error only if the store fails, or ERR_COMPACTED if a paused read-only transaction
+ * needs versions that a compaction has deleted. */
 MUST_CHECK enum err program_continue(struct statemachine *sm, struct program_run *run,
                                      const struct command *command, uint64_t *work,
                                      struct command_result *result);

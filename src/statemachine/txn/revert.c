@@ -1,13 +1,13 @@
 /* revert.c - runs KV_REVERT, which gives keys the values that they had at an earlier revision.
  *
- * mvcc_list finds the keys that have changed since the target revision.  Each is looked up at that
- * revision (`then`) and at the latest one (`now`), and a difference is written as an ordinary put
- * or delete.  A dry run, which clients use as a preview, only counts the differences.  So does the
- * trial run that precedes every real revert.  A revert that fails therefore has nothing to roll
- * back.
+ * mvcc_list finds the keys that have changed since the target revision.  Each key is looked up at
+ * that revision (`then`) and at the latest one (`now`), and a difference is written as an ordinary
+ * put or delete.  A dry run, which clients use as a preview, only counts the differences.  Every
+ * real revert also begins with a trial run that only counts.  So a revert that fails has written
+ * nothing, and needs no rollback.
  *
- * The old versions cannot be deleted while a revert is applied.  That would take a compaction,
- * which is a later log entry. */
+ * The old versions cannot disappear while a revert is being applied.  Only a compaction could
+ * delete them, and that would be a later log entry. */
 #include "revert.h"
 #include "../charges.h"
 #include "../lease/lease_store.h"
@@ -56,16 +56,18 @@ static bool is_same_change(const struct version *a, const struct version *b)
     return a->row.at.revision == b->row.at.revision && a->row.at.sub == b->row.at.sub;
 }
 
-/* Returns true if a revert must not touch the key.  That is so if the key has a lease at either
- * revision, since it then belongs to a running client, or if it exists at neither. */
+/* Returns true if a revert must skip the key.  `then` is the key at the revision to restore, and
+ * `now` is the current key.  A key that has a lease in either version is skipped, because it
+ * belongs to a running client.  A key that exists in neither version is skipped as well. */
 static bool is_left_alone(const struct version *then, const struct version *now)
 {
     return then->row.lease != 0 || now->row.lease != 0 || (!exists(then) && !exists(now));
 }
 
-/* A client may ask to revert only if nothing has changed since its preview at op->revision.
- * Returns ERR_CONDITION_FAILED if `key` has changed since then.  Keys that the revert skips anyway,
- * such as locks and other keys with a lease, may change without failing the revert. */
+/* Returns ERR_CONDITION_FAILED if `key` has changed since op->revision, at which the client
+ * previewed the revert.  The client has asked to revert only if nothing has changed since the
+ * preview.  Keys that the revert skips anyway, such as locks and other keys with a lease, are
+ * allowed to change. */
 static enum err check_unchanged(const struct step *step, struct slice key,
                                 const struct version *then, const struct version *now)
 {
@@ -139,8 +141,9 @@ static enum err revert_key(const struct step *step, struct slice key)
         err = compare(step, key, &then, &now, &differs);
     if (err != OK || !differs)
         return err;
-    /* A later put may have unbound a lock's key (NAME/LEASE) from its lease.  The lock is still
-     * held while the lease in the key's name exists, so the revert must not delete that key. */
+    /* A lock's key (NAME/LEASE) can lose its lease when a later put overwrites it.  The lock is
+     * still held as long as the lease in the key's name exists, so the revert must not delete that
+     * key. */
     bool breaks_lock = !exists(&then) && now.row.version > 1 && lock_key_is_unambiguous(key) &&
                        leases_is_lock_key(step->sm, key);
     if (is_left_alone(&then, &now) || breaks_lock) {
@@ -157,8 +160,9 @@ static enum err revert_key(const struct step *step, struct slice key)
     return only_counts ? OK : write_change(step, key, &then, &now);
 }
 
-/* Reverts the keys of a range, one page of changed keys at a time.  The keys of one page may have
- * gigabytes of values, so the function can also pause within a page, at run->page_at. */
+/* Reverts the keys of a range.  The changed keys are listed in batches (`run->page`).  The values
+ * of one batch may total gigabytes, so the function can also pause in the middle of a batch, and
+ * resume at `run->page_at`. */
 static enum err revert_range(const struct step *step)
 {
     struct program_run *run = step->run;

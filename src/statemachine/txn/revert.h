@@ -7,9 +7,11 @@
 
 #include <holdfast/err.h>
 
-/* Runs or continues a KV_REVERT, and leaves run->in_range set if it must be called again.  A revert
- * that writes must first have succeeded with run->is_trial set, because only that trial checks its
- * condition and the space that it needs. */
+/* Runs or continues a KV_REVERT.  If `run->in_range` is set afterwards, the revert is unfinished,
+ * and this must be called again.
+ *
+ * A revert that writes must first succeed as a trial run (`run->is_trial`).  Only the trial run
+ * checks the revert's condition and that there is enough space. */
 MUST_CHECK enum err operation_revert(const struct step *step);
 
 #endif

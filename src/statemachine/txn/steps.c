@@ -1,16 +1,16 @@
-/* steps.c - runs the individual operations of a transaction: sets, adds, deletes, gets and guards
- * (conditions) on a key or a range, and the touches, appends and pops.
+/* steps.c - runs the individual operations of a transaction, on a key or a range: set, add, delete,
+ * get, guard (a condition), touch, append and pop.
  *
  * A transaction fails if it reads too much, and it must fail on all nodes or on none.  So there are
- * two separate accounts:
+ * two separate budgets:
  *
  *   step->work       The time budget of this call.  It only decides when to pause, and may depend
  *                    on what this node has flushed or compacted.
  *   run->read_left   What the transaction may still read.  It counts only existing keys and their
  *                    values, which are the same on all nodes.
  *
- * For a range, mvcc_list passes each key to a filter in this file, which counts the key and can end
- * the scan.  So no operation reads more than it has counted. */
+ * For a range, mvcc_list passes each key to a filter in this file.  The filter counts the key
+ * against the read budget, and can end the scan.  So no key is read without being counted. */
 #include "steps.h"
 
 #include "../charges.h"
@@ -38,11 +38,12 @@
 
 enum {
     INTEGER_TEXT_MAX = 20,
-    /* In a trial run, a range delete checks which other operations name a key in its range.
-     * Checking this many operations costs one unit of work (about 50 ns). */
+    /* A transaction's trial run only finds out whether the transaction would fail.  There, a range
+     * delete searches the other operations for keys in its range.  Searching this many operations
+     * costs one unit of work (about 50 ns). */
     STEPS_PER_UNIT = 2,
-    /* Copying this many bytes of a value into a new version, and flushing them, costs one unit of
-     * work. */
+    /* Copying this many bytes of a value into a new version of a key, and later flushing them to
+     * disk, costs one unit of work (about 50 ns of processor time). */
     WORK_COPY_BYTES = 16,
 };
 
@@ -117,7 +118,7 @@ static uint64_t number_of(const struct kv_item *item, enum kv_aspect aspect)
     case ASPECT_LEASE:
         return item->lease;
     default:
-        return 1; /* ASPECT_EXISTS compares 1 for a key that exists. */
+        return 1; /* For ASPECT_EXISTS, an existing key has the value 1. */
     }
 }
 
@@ -149,8 +150,8 @@ static enum err guard_test(const struct kv_op *guard, const struct kv_item *item
 
 /* ---- reading */
 
-/* Returns the position at which a read sees the transaction's own changes so far, and no later
- * ones. */
+/* Returns the position in the history at which the transaction's operations read.  A read at this
+ * position sees the changes that the transaction has made so far, and nothing later. */
 static struct kv_position current_view(const struct program_run *run)
 {
     return (struct kv_position){ run->revision + 1, run->changes };
@@ -194,8 +195,8 @@ static enum err list_filtered(const struct step *step, struct list_query query,
     return err;
 }
 
-/* Adds to the operation's result the bytes that were appended to run->values since its size was
- * `before`.  Fails if the transaction's results have become too large to return, or to store for a
+/* Adds the bytes in `run->values` from the offset `before` onward to the operation's result.  Fails
+ * if the transaction's results have become too large to return, or too large to store for a
  * retry. */
 static enum err add_value(const struct step *step, size_t before)
 {
@@ -219,8 +220,9 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
     growth_add_put(&growth, key.size, old, value.size, lease != 0);
-    /* A trial run does not really delete ranges, so it has not freed the quota that the real run
-     * will free.  Checking the quota now could refuse a transaction that fits. */
+    /* Skip the quota check in a trial run, which only tests whether the transaction would fail.  A
+     * trial does not really delete ranges, so it frees less quota than the real run will.  The
+     * check could therefore refuse a transaction that fits. */
     if (step->run->is_trial)
         growth.data_bytes = 0;
     bool is_claim = step->op->type == KV_POP;
@@ -260,8 +262,9 @@ static bool lease_is_authorized(const struct step *step)
     return false;
 }
 
-/* Puts `key` with the operation's lease, which it first checks or creates.  With op->keep_value or
- * op->keep_lease, the key keeps its current value or lease instead. */
+/* Writes `value` to `key`, and attaches the key to the operation's lease.  The lease is first
+ * checked, or created if the operation has a time to live.  With op->keep_value, the key keeps its
+ * current value.  With op->keep_lease, it keeps its current lease. */
 static enum err set(const struct step *step, struct slice key, struct version *before,
                     struct slice value)
 {
@@ -273,8 +276,9 @@ static enum err set(const struct step *step, struct slice key, struct version *b
         op->lease != 0 ? leases_prepare(step->sm, op, as, step->work, &step->run->read_left) : OK;
     if (err != OK)
         return err;
-    /* With `keep_value`, a tiny request copies a value of any size, and might then be rolled back.
-     * So the copy counts toward the transaction's read limit. */
+    /* With `keep_value`, a tiny request makes the node copy a stored value of any size, even if the
+     * transaction is later rolled back.  To bound that work, count the copy toward the
+     * transaction's read limit. */
     if (op->keep_value)
         err = count_read(step, before->row.value_size / WORK_COPY_BYTES);
     if (err == OK && op->keep_value)
@@ -285,8 +289,9 @@ static enum err set(const struct step *step, struct slice key, struct version *b
     uint64_t lease = op->keep_lease && before != NULL ? before->row.lease : op->lease;
     if (err == OK)
         err = put(step, key, before, value, lease);
-    /* leases_prepare has created a lease for this key's time to live, but the put has failed.  A
-     * rollback finds leases only through the changes of keys, so drop this lease here. */
+    /* The put has failed, but leases_prepare has already created a lease for the key's time to
+     * live.  A rollback would miss that lease, because it finds leases only through the keys that
+     * were changed.  So drop the lease here. */
     if (err != OK && op->ttl_ms > 0)
         leases_drop(step->sm, op->lease);
     return err;
@@ -337,8 +342,8 @@ static void delete_key(const struct step *step, struct slice key, const struct v
     step->result->deleted++;
 }
 
-/* Deletes the keys in run->page.  `of_lease` says that they are the keys of a lease, which may lie
- * far apart in the index, and not consecutive keys of a range. */
+/* Deletes the keys in `run->page`.  `of_lease` is true if they are the keys of a lease, which may
+ * lie far apart, and false if they are consecutive keys of a range. */
 static enum err delete_page(const struct step *step, bool of_lease)
 {
     struct mvcc *mvcc = &step->sm->mvcc;
@@ -374,9 +379,10 @@ static bool covers(const struct kv_op *range, struct slice key)
                                         : kv_range_contains(range->key, range->end, key);
 }
 
-/* Returns true if a trial run must treat `key`, last changed at `revision`, as deleted.  A trial
- * leaves most keys of a deleted range in place.  So a key counts as deleted if such a range covers
- * it, unless the transaction itself has written the key. */
+/* Returns true if a trial run (which is always rolled back) must treat `key` as deleted.  A trial
+ * run records its range deletes in `hidden`, but leaves most of their keys in place.  So a key
+ * counts as deleted if one of those ranges covers it, unless the transaction itself has written the
+ * key.  `revision` is the key's last change. */
 static bool is_hidden(const struct step *step, struct slice key, uint64_t revision)
 {
     const struct program_run *run = step->run;
@@ -400,10 +406,10 @@ static enum err delete_if_covered(const struct step *step, struct slice key)
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-/* Stands in for a range delete during a trial run, which only finds out whether the transaction
- * fails.  Deletes just those keys of the range that other operations name, or that earlier appends
- * and pops have returned.  Records the range in run->hidden, so that later lists skip its other
- * keys. */
+/* Runs instead of a range delete during a trial run, which only finds out whether the transaction
+ * would fail.  A key in the range is deleted only if another operation names it, or if an earlier
+ * append or pop has returned it.  The range is recorded in run->hidden, so that later list
+ * operations treat its other keys as deleted too. */
 static enum err delete_named_keys(const struct step *step)
 {
     struct program_run *run = step->run;
@@ -446,7 +452,8 @@ enum err operation_end_lease(const struct step *step, uint64_t lease)
 /* ---- gets */
 
 /* Answers a get with a position in the history instead of the data.  The node that serves the
- * client then reads the data at that position, so a large read does not delay the log. */
+ * client reads the data at that position later, so that a large read does not delay applying the
+ * log. */
 static enum err defer(const struct step *step)
 {
     uint64_t as_of = step->op->as_of;
@@ -476,7 +483,10 @@ static enum err get(const struct step *step, struct slice key, struct version *v
 }
 
 /* The filter that mvcc_list calls for each key of a range get or a pop.  Counts the key toward the
- * transaction's read limit.  In a trial run, skips the keys that an earlier range delete covers. */
+ * transaction's read limit.
+ *
+ * A trial run (a rehearsal of the transaction that is rolled back) leaves most keys of a deleted
+ * range in place, so this filter skips those keys. */
 static enum err on_listed_key(const void *arg, struct slice key, struct version *version,
                               enum list_choice *choice)
 {
@@ -484,8 +494,8 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
     const struct program_run *run = step->run;
     if (is_hidden(step, key, version->row.at.revision))
         *choice = LIST_SKIP;
-    /* After its last item, a list visits one more key to learn whether the range has more.  It does
-     * not read that key's value. */
+    /* When the page is full, the listing visits one more key to learn whether the range has more
+     * keys.  The value of that extra key is not read. */
     bool reads_value =
         *choice == LIST_ADD && step->op->type == KV_GET && run->page.n < step->op->number;
     work_spend(step->work, run->n_hidden);
@@ -533,8 +543,8 @@ static enum err create(const struct step *step, struct slice prefix, struct slic
         err = set(step, key, NULL, step->op->value);
     if (err != OK)
         return err;
-    /* Clear the revision and version that `set` has put into the result.  An append or a pop
-     * returns them in the item below instead. */
+    /* The call of `set` above has put a revision and a version into the result.  Clear them,
+     * because an append or a pop returns them in the item that is added below. */
     *step->result = (struct kv_result){ .type = step->op->type };
     size_t before = run->values.size;
     kv_page_add(&run->values, &(struct kv_item){ .key = key,
@@ -579,9 +589,9 @@ static enum err take(const struct step *step, struct slice key)
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-/* Runs a KV_POP, which takes the first job of a queue that no worker has claimed.  Usually that is
- * the first key, so the first page lists only one key.  While all listed keys turn out to be
- * claimed, each further page is twice as large. */
+/* Runs a KV_POP, which takes the first unclaimed job from a queue.  Usually the queue's first key
+ * is unclaimed, so the search begins by listing a page of just one key.  Whenever all keys of a
+ * page turn out to be claimed, the next page is twice as large. */
 static enum err pop(const struct step *step)
 {
     struct program_run *run = step->run;

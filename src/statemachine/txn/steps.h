@@ -21,18 +21,20 @@ struct step {
     struct program_run *run;
     const struct command *command;
     const struct kv_op *op;
-    /* The operation's result.  Before the first call, all its fields but `type` are zero. */
+    /* Receives the operation's result.  When the operation begins, all fields of the result except
+     * `type` are zero. */
     struct kv_result *result;
     uint64_t *work;
 };
 
-/* Runs an operation's part of the first pass, which precedes all changes.  Evaluates a guard (a
- * condition).  For a range delete, counts the keys toward the transaction's read limit, so that a
- * large delete is recognized as expensive before it begins.  Does nothing for other operations. */
+/* A transaction makes a planning pass over its operations before it changes anything.  This
+ * function plans one operation.  For a guard (a condition), it evaluates the guard.  For a range
+ * delete, it counts the keys toward the transaction's read limit, so that a large delete is
+ * recognized as expensive before it begins.  Other operations need no planning. */
 MUST_CHECK enum err operation_plan(const struct step *step);
 MUST_CHECK enum err operation_run(const struct step *step);
-/* Deletes the keys that are bound to `lease`, one page in each call.  The first call checks that
- * the requester may write all of them. */
+/* Deletes the keys that are attached to `lease`, a limited batch in each call.  The first call
+ * checks that the requester has write access to all of the keys. */
 MUST_CHECK enum err operation_end_lease(const struct step *step, uint64_t lease);
 
 #endif

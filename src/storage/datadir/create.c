@@ -47,9 +47,9 @@ static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *r
         lmdb_txn_put_meta(txn, dbi, &rows[i]);
 }
 
-/* Generates the directory's secret key, by which two processes can prove that they run on copies of
- * one directory.  It is written at the creation, so that even a copy made before the node's first
- * start has it. */
+/* Generates the data directory's secret key.  Two processes use this key to prove that they run on
+ * copies of the same directory.  The key is written when the directory is created, so that even a
+ * copy made before the node's first start contains it. */
 static void write_directory_key(struct lmdb_txn *txn, MDB_dbi meta)
 {
     unsigned char key[DIRECTORY_KEY_SIZE];
@@ -112,9 +112,8 @@ static void write_state(struct lmdb_txn *txn, const struct creation *creation)
 
 typedef void fill_fn(struct lmdb_txn *txn, const struct creation *creation);
 
-/* Opens or creates the environment in `path`, lets `fill` write one transaction, and makes it
- * durable.  LMDB flushes the data file, but not the directory that names it, so this function does
- * that. */
+/* Opens or creates the LMDB environment in `path`, lets `fill` write one transaction, and commits
+ * it durably.  LMDB syncs only the data file, so this function also syncs the directory. */
 static enum err create_one(const char *path, fill_fn *fill, const struct creation *creation,
                            char *message)
 {
@@ -237,8 +236,8 @@ enum err create_environments(const char *path, const struct creation *creation, 
         return err;
     }
     files_sync(&code, path, CREATING_DIRECTORY);
-    /* Make the folder `creating` durable before the moves, so that a start after a crash recognizes
-     * the unfinished creation. */
+    /* Make the folder `creating` durable before moving `state` and `log` out of it.  After a crash,
+     * that folder tells the next start that the creation is unfinished. */
     files_sync(&code, path, ".");
     files_move(&code, path, CREATING_DIRECTORY "/state", "state");
     files_sync(&code, path, ".");
@@ -249,8 +248,8 @@ enum err create_environments(const char *path, const struct creation *creation, 
     return code == 0 ? OK : storage_fail_code(message, code, "create a node in", path);
 }
 
-/* Creates an environment in the subfolder `name`, after removing any that an interrupted attempt
- * has left there. */
+/* Creates an LMDB environment in the subfolder `name`.  First removes any environment that an
+ * interrupted attempt has left there. */
 static enum err create_anew(const char *path, const char *name, fill_fn *fill,
                             const struct creation *creation, char *message)
 {

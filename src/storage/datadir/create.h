@@ -18,9 +18,10 @@ struct creation {
     const struct identity *identity;
     /* The backup from which the state is copied, or NULL for an empty state. */
     const struct snapshot_file *snapshot;
-    struct snapshot_info info; /* The new log begins after the `index` and the `term` given here. */
-    /* If not NULL, the state is restored for a new cluster, and drops the backup's list of
-     * members. */
+    /* The new log begins after the entry with `info.index` and `info.term`. */
+    struct snapshot_info info;
+    /* If not NULL, the backup is being restored as a new cluster, and the backup's list of members
+     * is dropped from the state. */
     const struct adoption *adopt;
     /* If not NULL, this function adds entries or `meta` rows to the new log, in the transaction
      * that creates it. */
@@ -28,27 +29,29 @@ struct creation {
     void *arg;
 };
 
-/* Creates the LMDB environments `log` and `state` in the locked directory `path`, which must have
- * neither. */
+/* Creates the LMDB environments `log` and `state` in the locked directory `path`.  Neither
+ * environment may exist yet. */
 MUST_CHECK enum err create_environments(const char *path, const struct creation *creation,
                                         char *message);
 
-/* Creates a log without a state, in the subfolder `name` of `path`.  It replaces any environment
- * that is there. */
+/* Creates only the LMDB environment for a log, in the subfolder `name` of `path`.  Any environment
+ * that is already in that subfolder is replaced. */
 MUST_CHECK enum err create_log(const char *path, const char *name, const struct creation *creation,
                                char *message);
 
-/* Creates the folder `state.empty`, on which a node with a damaged state runs until it has fetched
- * a snapshot.  The damaged files are not touched. */
+/* Creates an empty state in the folder `state.empty`.  A node whose state is damaged uses the empty
+ * state until it has fetched a snapshot.  The damaged files are not touched. */
 MUST_CHECK enum err create_empty_state(const char *path, const struct identity *identity,
                                        char *message);
 
-/* Removes the leftovers of an interrupted creation.  Pass `committed` if the folder `log` exists:
- * the creation has then succeeded, and only the folder `creating` is removed. */
+/* Removes what an interrupted creation of the data directory has left behind.  Set `committed` if
+ * the folder `log` exists, which means that the creation succeeded.  Then only the folder
+ * `creating` is removed. */
 MUST_CHECK enum err create_clean_up(const char *path, bool committed, char *message);
 
-/* Removes the log and the state that create_environments has created.  A crash in between leaves
- * what looks like an interrupted creation, which the next start cleans up. */
+/* Removes the log and the state that create_environments has created.  If the process crashes
+ * during the removal, the directory looks as if its creation was interrupted, and the next start
+ * cleans it up. */
 MUST_CHECK enum err create_undo(const char *path, char *message);
 
 #endif

@@ -60,7 +60,7 @@ static int make_directory(const char *path)
     files_sync(&code, parent, ".");
     if (code != EACCES)
         return code;
-    sync(); /* We may write to the parent but not open it, so flush all file systems instead. */
+    sync(); /* The parent is writable but cannot be opened, so flush all file systems. */
     return 0;
 }
 
@@ -88,9 +88,10 @@ static int make_path(const char *path)
 
 struct contents {
     bool lock, log, state, creating, old_state, incoming;
-    /* One of the names in the directory that Holdfast uses, or empty if there is none. */
+    /* The name of one directory entry that matches a file or folder name of Holdfast's, or "" if
+     * there is none. */
     char used[NAME_MAX + 1];
-    /* One of the names in the directory that Holdfast does not use, or empty if there is none. */
+    /* The name of one file in the directory that is not Holdfast's, or empty if there is none. */
     char other[NAME_MAX + 1];
 };
 
@@ -169,8 +170,9 @@ static void warn_of_other_files(const char *path, const struct contents *found)
 /* ---- Opening */
 
 /* Verifies an existing node's files, and finishes an interrupted installation of a snapshot.  If
- * the state is damaged, its applied index cannot show whether an installation is pending.  The node
- * then starts on an empty state, and fetches a new snapshot. */
+ * the state is damaged, no installation is finished, because the state's applied index is needed to
+ * tell whether one is pending.  The node then starts with an empty state, and fetches a new
+ * snapshot. */
 static enum err recover(struct data_directory *dir, struct identity *identity, bool has_state,
                         enum startup_check check, char *message)
 {
@@ -181,7 +183,8 @@ static enum err recover(struct data_directory *dir, struct identity *identity, b
         return err;
     if (has_state && startup_check_state(dir->path, check, dir->damage)) {
         char file[ENV_PATH_MAX];
-        /* If this node has discarded its state for a snapshot, free that file's blocks now. */
+        /* The node may have discarded its state file to make disk space for a snapshot.  If so,
+         * truncate the discarded file now to free its blocks. */
         dir->discarded = files_join(file, dir->path, DISCARDED_FILE) == 0 &&
                          (truncate(file, 0) == 0 || access(file, F_OK) == 0);
         return create_empty_state(dir->path, identity, message);
@@ -189,8 +192,8 @@ static enum err recover(struct data_directory *dir, struct identity *identity, b
     return swap_recover(dir->path, has_state, identity, message);
 }
 
-/* Verifies the node in the directory, or creates one if there is none.  The caller must hold the
- * directory's lock. */
+/* Verifies the node's files in the directory, or creates them if there are none.  The caller must
+ * hold the directory's lock. */
 static enum err recover_or_create(struct data_directory *dir, struct identity *identity,
                                   enum startup_check check, char *message)
 {
@@ -204,8 +207,8 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
     if (found.log)
         return recover(dir, identity, found.state, check, message);
     warn_of_other_files(path, &found);
-    /* A joining node has chosen its incarnation (the directory's random id) already, and its
-     * cluster has recorded it.  Any other node generates one now. */
+    /* A joining node has already chosen its incarnation (the data directory's random id), and the
+     * cluster has recorded that id.  Any other node generates its incarnation now. */
     if (identity->incarnation_chosen)
         err = marker_create(path, JOINING_FILE, message);
     else
@@ -229,7 +232,8 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
                             "%.300s is not a directory: it or a parent is a file; choose another "
                             "--data-dir",
                             path);
-    /* We may not search a parent directory, so `path` may well exist. */
+    /* If we lack search permission on a parent directory, `path` may well exist.  So report a
+     * failure to access it, not to create it. */
     if (code == EACCES && access(path, F_OK) != 0 && errno == EACCES)
         return storage_fail_code(message, code, "access the data directory", path);
     if (code != 0)
@@ -238,10 +242,10 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
     return err == OK ? read_contents(path, found, message) : err;
 }
 
-/* If a file system snapshot shares a data file's blocks, every write needs new blocks, even on a
- * full disk.  The blocks that were preallocated beyond the file's end are not shared, so this
- * function frees them for those writes.  It takes the directory's lock for that, because a running
- * node would be using them. */
+/* If a file system snapshot shares a data file's blocks, every write to the file needs new blocks,
+ * which a full disk lacks.  So this function frees the blocks that were preallocated beyond the
+ * file's end, which are not shared.  It first locks the directory, because a running node would
+ * still be using those blocks. */
 void data_directory_prepare_start(const char *path)
 {
     static const char *const names[] = { "log/data.mdb", STATE_DIRECTORY "/data.mdb" };
@@ -339,8 +343,9 @@ static unsigned count_missing_directories(const char *path)
     return n;
 }
 
-/* This function does not lock the directory, because the file LOCK would stay behind if the backup
- * is refused.  data_directory_restore checks the contents again under the lock. */
+/* This function does not lock the directory, because the lock file would stay behind if the backup
+ * then turned out to be unusable.  data_directory_restore later takes the lock, and checks the
+ * directory's contents again. */
 enum err data_directory_announce_restore(const char *path, struct restore_announcement *out,
                                          char *message)
 {

@@ -1,9 +1,9 @@
 /* directory_access.c - makes a data directory safe, whatever owner and mode its volume came with.
  *
- * Other users lose their access to the directory or, if we may not change the directory, to
- * Holdfast's files in it.  Group permissions are left to the operator: if our group may write to
- * the directory, it may also use the new files.  A process that runs as root uses another user's
- * directory with that user's rights. */
+ * We remove the permissions for "others" from the directory.  If we may not change the directory,
+ * we remove them from Holdfast's files in it.  Group permissions are left to the operator: if our
+ * group may write to the directory, the group also gets access to new files.  If the process runs
+ * as root and the directory belongs to another user, the process accesses it as that user. */
 #include "directory_access.h"
 
 #include "../files.h"
@@ -92,8 +92,9 @@ static const char *user_name(uid_t user, char out[USER_NAME_SIZE])
 
 /* ---- Visiting Holdfast's files in the directory */
 
-/* Called for each of Holdfast's files; `top` describes the data directory itself.  `fd` is an
- * O_PATH descriptor, because closing any other kind would drop this process's locks on the file. */
+/* Called for each of Holdfast's files.  `file` is the stat of that file, and `top` the stat of the
+ * data directory.  `fd` is opened with O_PATH, because closing an ordinary descriptor would release
+ * this process's locks on the file. */
 typedef bool visit_fn(int fd, const struct stat *file, const struct stat *top);
 
 /* Calls `visit` for each of Holdfast's files and folders below the directory `name`, without
@@ -102,8 +103,8 @@ static bool walk(int at, const char *name, unsigned depth, visit_fn *visit, cons
 {
     int folder = openat(at, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder < 0) {
-        /* `name` is a plain file, or cannot be opened.  The code that later uses it reports such an
-         * error. */
+        /* `name` is a plain file, or a directory that cannot be opened.  An error is not reported
+         * here, but later by the code that uses the directory. */
         return true;
     }
     DIR *dir = fdopendir(folder);
@@ -147,11 +148,13 @@ static bool remove_world_access(int fd, const struct stat *file, const struct st
 /* ---- Checking who owns the components of the path */
 
 struct path_owners {
-    /* The file whose owner root acts as: the path's first symbolic link that does not belong to
-     * root, or else the path's last component that exists. */
+    /* A process that runs as root acts as the owner of this file.  The file is the first symbolic
+     * link in the path that root does not own.  If there is no such link, it is the last component
+     * of the path that exists. */
     struct stat owner;
-    /* The length of the path up to its first component that another user owns in a world-writable
-     * directory.  It is 0 if there is no such component. */
+    /* Another user may own a component of the path that lies in a world-writable directory.  This
+     * is the length of the path up to and including the first such component, or 0 if there is
+     * none. */
     int taken_size;
     uid_t taken_by;
 };
@@ -222,8 +225,8 @@ enum err data_directory_act_as_owner(const char *path, char *message)
                             "the data directory %.150s belongs to the user %s, but root owns files "
                             "in it; if you trust that user: chown -R %s '%.150s'",
                             path, name, name, path);
-    /* After `chown USER`, the directory still has root's group.  That user does not have the
-     * group's rights, so use `nogroup` instead. */
+    /* After a plain `chown USER`, the directory's group is still root.  This process must not keep
+     * that group's rights while it acts as the user, so it takes the group `nogroup` instead. */
     if (!file_user_set(owner.st_uid, owner.st_gid != 0 ? owner.st_gid : NO_GROUP, path))
         return storage_fail(message, ERR_FOREIGN,
                             "the data directory %.300s belongs to the user %s, and this process "

@@ -7,13 +7,13 @@
 /* Returns true if Holdfast uses `name` for a file or a folder at the top of a data directory. */
 bool directory_uses_name(const char *name);
 
-/* Returns true if `path` is a volume that is shared through one of our groups, as in Kubernetes.
- * The next container that uses it may have another user id, so the group needs access to our
- * files. */
+/* Returns true if `path` is a volume that is shared through a Unix group to which this process
+ * belongs, as in Kubernetes.  The next container that uses the volume may have a different user id,
+ * so the group needs access to our files. */
 bool directory_is_group_volume(const char *path);
 
-/* Removes the access of other users to the data directory, and logs a warning if they had any.
- * Returns ERR_FOREIGN if this user may not write there, or if another user may have planted files
+/* Makes the data directory inaccessible to other users, and logs a warning if it was accessible.
+ * Returns ERR_FOREIGN if this user may not write there, or if another user could have planted files
  * there. */
 MUST_CHECK enum err directory_protect(const char *path, char *message);
 

@@ -115,8 +115,8 @@ static enum err open_part(const char *file, int *fd, char *fault, char *message)
     return OK;
 }
 
-/* Returns true if the log has the `meta` row `format`.  If this program refuses such a log, the log
- * is of another version and not damaged. */
+/* Returns true if the log's `meta` table has a non-empty row `format`.  If this program cannot open
+ * a log that has this row, the log was written by another version, and is not damaged. */
 static bool log_names_a_format(const struct plan *plan)
 {
     char ignored[STORAGE_MESSAGE_MAX];
@@ -124,9 +124,11 @@ static bool log_names_a_format(const struct plan *plan)
     return meta_read(plan->path, "log", &row, 1, ignored) == OK && row.text[0] != '\0';
 }
 
-/* Checks the pages and the identity of the log, and notes damage in `log_fault`.  Call check_state
- * first.  An intact state proves that the directory is Holdfast's, so that a log without the row
- * `format` is damaged and not another program's. */
+/* Checks the pages and the identity of the log, and notes any damage in `log_fault`.
+ *
+ * Call check_state first.  A log without the `format` row is either damaged or another program's
+ * file.  If the state is intact, the directory must be Holdfast's, so such a log counts as
+ * damaged. */
 static enum err check_log(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
@@ -204,10 +206,12 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
     return err;
 }
 
-/* Called for each log entry from the state's applied index on, and extends the range of kept
- * entries by it.  The log may be an old copy, with entries that a later leader has overwritten.  It
- * then has another term than the state at the applied index (Raft paper, §5.3), and none of its
- * entries is kept. */
+/* Called for each log entry, starting at the state's applied index.  Adds the entry to the range of
+ * entries that the recovery keeps.
+ *
+ * The log may be an old copy whose entries a later leader has overwritten.  In that case the log
+ * and the state disagree on the term at the applied index (Raft paper, §5.3), and no entry is
+ * kept. */
 static bool accept_entry(void *arg, const struct readonly_entry *entry)
 {
     struct plan *plan = arg;
@@ -275,8 +279,9 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
                             plan->path);
     if (err == OK && has_incoming && !has_fault(found->log_fault)) {
         err = swap_recover(plan->path, !has_fault(found->state_fault), &found->identity, message);
-        /* Check the state again, because a snapshot may have replaced it.  If that snapshot is
-         * damaged, the old state can still be used. */
+        /* swap_recover may have replaced the state with a received snapshot, so check the state
+         * again.  ERR_CORRUPT means that the snapshot is damaged, and the old state may still be
+         * usable. */
         if (err == OK || err == ERR_CORRUPT)
             err = check_state(plan, &verifier, message);
     }
@@ -285,7 +290,8 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
     if (err == OK && (!has_fault(found->log_fault) || plan->has_damaged_meta))
         err = read_entries(plan, message);
     bool is_sound = !has_fault(found->log_fault) && !has_fault(found->state_fault);
-    /* A recovery leaves the raft address empty, until the node starts. */
+    /* `holdfast recover` leaves the raft address empty, and the node fills it in when it next
+     * starts. */
     bool is_freshly_recovered = found->identity.raft_addr[0] == '\0';
     found->done = is_sound && !found->diverged && is_freshly_recovered &&
                   strcmp(found->identity.name, plan->request->name) == 0 &&
@@ -298,9 +304,9 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
                         has_fault(found->log_fault) ? found->log_fault : "is empty");
 }
 
-/* If the request names a cluster, checks that the node is in that cluster.  If the node has already
- * been recovered from it, nothing is done.  So repeating the command cannot split the node from the
- * new cluster. */
+/* If the request names the cluster to recover from, checks that the node is in that cluster.  If
+ * the node has already been recovered from that cluster, sets `done` so that the recovery is
+ * skipped.  Repeating the command therefore cannot split the node off from the new cluster. */
 static enum err check_cluster(const struct plan *plan, char *message)
 {
     const struct identity *identity = &plan->found->identity;
@@ -318,8 +324,8 @@ static enum err check_cluster(const struct plan *plan, char *message)
 
 /* ---- Writing the new log */
 
-/* Returns the id of the cluster that this recovery leaves.  If an earlier recovery has made a
- * cluster that never started, returns the cluster before that one. */
+/* Returns the id of the old cluster, which this recovery replaces.  If that cluster was itself
+ * created by a recovery and never started, returns the id of its predecessor instead. */
 static uint64_t old_cluster(const struct identity *old)
 {
     return old->raft_addr[0] == '\0' && old->recovered_from != 0 ? old->recovered_from
@@ -337,13 +343,13 @@ static void choose_identity(struct plan *plan)
         random_bytes(&identity->id, sizeof identity->id);
     }
     struct lineage lineage = identity_lineage(old);
-    /* Prefer the state's record of the first cluster, because the log may be lost. */
+    /* Take the original cluster's id from the state if possible, because the log may be lost. */
     if (plan->state_origin != 0)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
     memcpy(identity->incarnation, old->incarnation, INCARNATION_SIZE);
-    /* The incarnation, the directory's random id, is stored in the log's `meta` and in the state.
-     * Both are damaged, so choose a new one. */
+    /* The incarnation (the directory's random id) is stored in two places: the log's `meta` table
+     * and the state.  If both are damaged, choose a new incarnation. */
     if (plan->has_damaged_meta && has_fault(plan->found->state_fault))
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     snprintf(identity->name, sizeof identity->name, "%s", plan->request->name);
@@ -465,8 +471,9 @@ static enum err replace_log(const struct plan *plan, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "replace the log in", path);
 }
 
-/* A crash interrupted a snapshot's installation after it had renamed `state` to `state.old`.  This
- * function undoes that rename.  The installation is repeated later, if the log asks for it. */
+/* Renames `state.old` back to `state`.  This is needed if a crash interrupted the installation of a
+ * snapshot after the old state was moved away.  The installation is repeated later if the log still
+ * marks it as pending. */
 static enum err put_back_old_state(const char *path, char *message)
 {
     int code = 0;
@@ -492,7 +499,8 @@ static enum err replace_state(const struct plan *plan, char *message)
     enum err err = create_empty_state(plan->path, &plan->identity, message);
     if (err != OK)
         return err;
-    /* Rename `state.old` too, because the next start would delete it. */
+    /* Move the old state folders aside.  That includes `state.old`, which the next start would
+     * otherwise delete. */
     keep_state(&code, plan, OLD_STATE_DIRECTORY);
     keep_state(&code, plan, STATE_DIRECTORY);
     files_move(&code, plan->path, EMPTY_STATE_DIRECTORY, STATE_DIRECTORY);
@@ -500,9 +508,9 @@ static enum err replace_state(const struct plan *plan, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
 }
 
-/* Deletes one row from the state's `meta` table.  It also stores the id of the first cluster from
- * which the data descends.  That id is the same for the old cluster and the new one, so it is safe
- * to store it before the commit point. */
+/* Deletes `row` from the state's `meta` table.  The same transaction stores the origin: the id of
+ * the first cluster from which the data descends.  The old and the new cluster have the same
+ * origin, so it can safely be stored before the recovery's commit point. */
 static enum err delete_state_row(const struct plan *plan, const char *row, char *message)
 {
     char full[ENV_PATH_MAX];
@@ -543,8 +551,9 @@ static enum err carry_out(struct plan *plan, char *message)
         err = replace_log(plan, message);
     if (err == OK && has_fault(found->state_fault))
         err = replace_state(plan, message);
-    /* The row `divergence` says that this state differs from those of the other members.  Delete it
-     * only after the commit point, so that the old cluster never sees the state without it. */
+    /* The row `divergence` says that this state differs from those of the other members.  Delete
+     * the row only after replace_log has committed the recovery.  Otherwise a crash could let the
+     * node return to the old cluster with a diverged state that is no longer marked. */
     if (err == OK && found->diverged)
         err = delete_state_row(plan, "divergence", message);
     return err;

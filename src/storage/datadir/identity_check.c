@@ -74,7 +74,6 @@ static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS], 
 
 static void copy_row(char *out, size_t size, const struct meta_put *row)
 {
-    /* Text that does not fit into `out` is cut off. */
     snprintf(out, size, "%.*s", (int)size - 1, row->text);
 }
 
@@ -122,8 +121,8 @@ enum err identity_check_log(const char *path, struct identity *identity, char *m
     struct meta_put ours[IDENTITY_ROWS], found[ALL_ROWS];
     meta_of_identity(identity, ours);
     enum err err = read_identity(path, found, message);
-    /* After a restore or a recovery, the cluster id does not follow from the node's flags.  So take
-     * it from the directory. */
+    /* Normally the cluster id is computed from the node's flags.  A restored or recovered directory
+     * (one with an ORIGIN row) has a different id, so use the id that is stored there. */
     if (err == OK && found[ORIGIN].text[0] != '\0' &&
         text_read_id(slice_text(found[CLUSTER].text), &identity->cluster))
         meta_put_text(&ours[CLUSTER], ours[CLUSTER].key, found[CLUSTER].text);
@@ -146,8 +145,8 @@ enum err identity_check_state(const char *path, const struct identity *identity,
     char incarnation[INCARNATION_TEXT];
     meta_incarnation_text(identity->incarnation, incarnation);
     meta_of_cluster(identity->cluster, &cluster);
-    /* A recovery deletes the state's row `cluster`.  So default to the log's cluster id, which lets
-     * an absent row pass. */
+    /* `holdfast recover` deletes the row `cluster` from the state.  So preset that row to the log's
+     * cluster id.  If the row is absent, the comparison below then succeeds. */
     state[CLUSTER_ROW] = cluster;
     enum err err = meta_read(path, "state", state, N_ROWS, message);
     if (err == OK && state[FORMAT_ROW].text[0] == '\0')

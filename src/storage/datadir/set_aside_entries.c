@@ -1,9 +1,10 @@
-/* set_aside_entries.c - copies the log entries that a snapshot is about to erase to a new log, in
+/* set_aside_entries.c - saves a copy of the log entries that installing a snapshot will erase, in
  * case the snapshot does not include them.
  *
- * The new log lies in a folder with the layout of a data directory, so that `holdfast inspect` and
- * `recover` work on it.  It has this node's identity but not its vote, so no node may ever start on
- * it.  The `meta` row `removed` prevents that. */
+ * The copy is a new log, in a folder with the layout of a data directory, so that `holdfast
+ * inspect` and `recover` work on it.  The copy has this node's identity but not its vote, so no
+ * node may ever start on that folder.  The row `removed` in the copy's `meta` table prevents such a
+ * start. */
 #include "set_aside_entries.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"

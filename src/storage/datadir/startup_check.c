@@ -1,9 +1,10 @@
-/* startup_check.c - decides whether a start verifies the data directory, and verifies it.
+/* startup_check.c - decides whether to verify the data directory at startup, and runs that
+ * verification.
  *
  * A small state is verified at every start, which takes milliseconds.  A large state is verified
- * only if the previous process has left the file CHECK, because it met damage or crashed.  This
- * file ignores errors that are not damage, such as missing permissions or another format.  The code
- * that opens the files reports those. */
+ * only if the previous process found damage or crashed, and so left the marker file CHECK behind.
+ * This module ignores errors that are not damage, such as missing permissions or an unknown format.
+ * The code that opens the files reports those errors. */
 #include "startup_check.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -50,12 +51,12 @@ bool data_directory_request_check(const char *path)
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0)
         return false;
-    /* The new file is not flushed, because the disk may hang.  If a power loss drops the file, the
-     * node will meet the damage again. */
+    /* Do not fsync the new file, because the disk may hang.  If a power failure loses the file, the
+     * node will simply find the damage again. */
     int fd = openat(directory, CHECK_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
                     files_mode(0600));
-    /* Creating the file may fail on a full disk.  But if the node has discarded its state to make
-     * space for a snapshot, the next start notices that without a request. */
+    /* Creating CHECK_FILE may fail on a full disk.  That does not matter if the node has discarded
+     * its state to make space for a snapshot, because the next start then finds DISCARDED_FILE. */
     bool is_discarded = faccessat(directory, DISCARDED_FILE, F_OK, 0) == 0;
     close(directory);
     return (fd >= 0 && close(fd) == 0) || is_discarded;

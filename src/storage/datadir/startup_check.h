@@ -1,4 +1,5 @@
-/* startup_check.h - verifies the files of a locked data directory before LMDB opens them. */
+/* startup_check.h - verifies the files of a data directory, after the node has locked the directory
+ * and before LMDB opens the files. */
 #ifndef STORAGE_DATADIR_STARTUP_CHECK_H
 #define STORAGE_DATADIR_STARTUP_CHECK_H
 

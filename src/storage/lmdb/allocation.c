@@ -28,7 +28,9 @@
 
 enum {
     SMALL_STEP_PAGES = 32,
-    REFUSED_MS = 1000, /* For this long after a refusal, the node counts on no free disk space. */
+    /* After the file system has refused to allocate blocks, the node assumes for this long that the
+     * disk has no free space. */
+    REFUSED_MS = 1000,
 };
 
 uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env)
@@ -46,12 +48,14 @@ static void switch_to_copy_on_write(struct allocation *allocation, MDB_env *env)
                  "path=%s/" BALLAST_FILE, path);
     copy_on_write_start(&allocation->copy_on_write, env, allocation_step_bytes(allocation, env),
                         allocation->is_small);
-    /* The flag is set last, so that the event loop never measures a ballast that is not ready. */
+    /* Set the flag last.  Once it is set, the event loop may measure the ballast file, so that file
+     * must be ready. */
     allocation->copies_on_write = true;
 }
 
-/* Every commit overwrites one of LMDB's header pages, so their place shows whether an overwrite
- * needs new blocks. */
+/* Detects a copy-on-write file system, and switches to copy-on-write mode.  Every commit overwrites
+ * one of LMDB's header pages.  If those pages have moved on the disk, or their blocks are shared,
+ * then an overwrite needs new blocks. */
 static void switch_if_headers_are_copied(struct allocation *allocation, MDB_env *env)
 {
     if (allocation->copies_on_write)
@@ -84,8 +88,8 @@ void allocation_release_ballast(struct allocation *allocation, MDB_env *env)
 
 /* ---- commits */
 
-/* With a ballast, LMDB may write anywhere in its map, and allocation_begin_write checks the disk.
- */
+/* Returns the offset up to which LMDB may write in the data file.  On a copy-on-write file system
+ * that is the whole map, because allocation_begin_write checks the disk's free space instead. */
 static uint64_t writable_bytes(const struct allocation *allocation, MDB_env *env)
 {
     uint64_t map = lmdb_map_bytes(env);
@@ -139,11 +143,13 @@ static atomic_int *refusal(struct allocation *allocation)
 
 bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code)
 {
-    if (code == EFBIG) { /* The file has reached a limit on its size, so blocks would not help. */
+    /* The file has reached a size limit, so freeing disk space would not help. */
+    if (code == EFBIG) {
         *refusal(allocation) = code;
         return false;
     }
-    /* LMDB writes only to allocated blocks.  If that lacked space, the file system copies them. */
+    /* LMDB writes only to blocks that are already allocated.  If such a write ran out of space, the
+     * file system must be copy-on-write. */
     if (!allocation->copies_on_write)
         switch_to_copy_on_write(allocation, env);
     return copy_on_write_make_space(&allocation->copy_on_write, env, bytes, code);
@@ -164,8 +170,9 @@ void allocation_request(struct allocation *allocation, uint64_t bytes)
         allocation->requested_bytes = bytes;
 }
 
-/* Returns false if the file system refuses the blocks.  The request may use the whole disk, because
- * the node has already subtracted what must stay free. */
+/* Allocates the disk blocks that allocation_request asked for.  Returns false if the file system
+ * refuses.  No disk space is held in reserve here, because the node has already subtracted the
+ * reserve from its request. */
 static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
     uint64_t tail = allocation_step_bytes(allocation, env);
@@ -181,7 +188,8 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
     uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
     if (!allocation->copies_on_write && in_place_is_ineffective(&allocation->in_place, env))
         switch_to_copy_on_write(allocation, env);
-    /* An idle store must also notice a new snapshot of its file system, and regrow its ballast. */
+    /* Run the checks that follow a commit, even if the store is idle.  They notice a new file
+     * system snapshot, and regrow the ballast (the file that reserves disk space). */
     allocation_on_commit(allocation, env, 0, 0);
     if (bytes > 0 && !serve_request(allocation, env, bytes))
         allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;
@@ -190,11 +198,14 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
 /* ---- measurements */
 
 enum {
-    /* A snapshot that is received next to the old state leaves only 2 MiB of the disk free.  That
-     * shortage is brief, because installing the snapshot frees the old state. */
+    /* A snapshot that is received while the old state still exists may fill the disk up to the last
+     * 2 MiB.  The disk is that full only briefly, because installing the snapshot frees the old
+     * state. */
     SNAPSHOT_NEXT_TO_STATE_LEAVES_BYTES = DISK_RESERVE_BYTES / 8,
-    /* If the old state is removed first, nothing is freed later, so the disk's whole reserve must
-     * stay free.  With ballast files half is enough, because the log's ballast holds the rest. */
+    /* The disk space that a received snapshot must leave free if the old state is removed first.
+     * Installing the snapshot then frees nothing, so the disk's whole reserve must stay free.  If
+     * the stores reserve space in ballast files, half is enough, because the log's ballast holds
+     * the other half. */
     SNAPSHOT_INSTEAD_OF_STATE_LEAVES_BYTES = DISK_RESERVE_BYTES,
     SNAPSHOT_WITH_BALLAST_LEAVES_BYTES = DISK_RESERVE_BYTES / 2,
 };

@@ -6,14 +6,14 @@
  *     | pages in use, and free pages | not written yet          | tail |
  *     |<------------- store_space.allocated_bytes ------------->|
  *
- * If the file system turns out to copy on write, a separate file without contents holds them, the
- * *ballast* (copy_on_write.h):
+ * If the file system turns out to be copy-on-write, the blocks are held in a separate filler file,
+ * the *ballast* (copy_on_write.h):
  *
  *     | pages in use |  +  | ballast                            | tail |
  *     |<------------- store_space.allocated_bytes ------------->|
  *
- * The *tail* is one step of 1 MiB that the node is never told about.  It is kept for LMDB's list of
- * free pages, and for transactions that free space. */
+ * The *tail* is a reserve of 1 MiB that the store does not report to the node.  It is kept for
+ * LMDB's list of free pages, and for transactions that free space. */
 #ifndef STORAGE_LMDB_ALLOCATION_H
 #define STORAGE_LMDB_ALLOCATION_H
 
@@ -29,45 +29,57 @@
 #include "in_place.h"
 
 struct allocation {
-    /* True for a witness, whose files grow by 32 pages at a time instead of 1 MiB. */
+    /* True on a witness (a voter that stores no data).  Its files grow by 32 pages at a time
+     * instead of 1 MiB. */
     bool is_small;
 
-    /* Selects which of the next two fields is in use.  It never changes back to false. */
+    /* True if the file system was found to copy on write.  The field `copy_on_write` is then used
+     * instead of `in_place`.  The flag never changes back to false. */
     atomic_bool copies_on_write;
     struct in_place in_place;
     struct copy_on_write copy_on_write;
-    /* Where on the disk LMDB's header pages were after the last commit; 0 if that is unknown. */
+    /* Identifies the disk location of LMDB's meta pages after the last commit, or is 0 if unknown.
+     * If the location changes, the file system copies on write. */
     uint64_t header_place;
 
-    /* The `allocated_bytes` that the event loop has asked for; 0 if no request is waiting. */
+    /* The size, in bytes, to which the event loop wants store_space.allocated_bytes to grow.  0 if
+     * no request is waiting. */
     atomic_uint_fast64_t requested_bytes;
-    /* The part of that request that exceeds the pages in use, which is what a ballast must hold. */
+    /* The part of `requested_bytes` that exceeds the pages in use.  If the store keeps its spare
+     * blocks in a separate file (ballast.h), that file must hold this many bytes. */
     atomic_uint_fast64_t requested_spare_bytes;
-    /* After a request was refused, store_space.was_refused is reported until this time. */
+    /* After the file system has refused an allocation, store_space.was_refused stays true until
+     * this time. */
     atomic_uint_fast64_t refused_until_ms;
-    uint64_t measured_used_bytes; /* The pages in use at the event loop's last measurement. */
+    /* The size of the pages in use, as the event loop last measured it. */
+    uint64_t measured_used_bytes;
 };
 
 /* ---- Call these only on the store's writer thread. */
 
-/* Chooses the strategy for a newly opened file, and finds out which blocks the store has. */
+/* Chooses how to reserve disk blocks for a newly opened file (in_place.h or copy_on_write.h), and
+ * finds out which blocks the store already has. */
 void allocation_start(struct allocation *allocation, MDB_env *env);
-/* Empties the ballast, if there is one, because the data file is about to be replaced. */
+/* Empties the ballast (a separate file that reserves disk space), if the store has one.  Call this
+ * when the data file is about to be replaced. */
 void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
 
-/* Returns the amount by which the file grows at a time.  The unreported tail has this size too. */
+/* Returns the amount by which the file grows at a time.  The store also keeps one such step as a
+ * reserve that it does not report to the node. */
 uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env);
 
-/* Tries to make the file writable up to the offset `bytes`, without taking the last
- * `disk_left_bytes` of the disk.  Returns the offset up to which LMDB may write now. */
+/* Returns the number of bytes by which the file grows at a time.  This is also the size of the
+ * tail, a reserve of blocks that is not reported to the node. */
 uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t bytes,
                          uint64_t disk_left_bytes);
-/* Extends the file's length to at least `bytes`, as far as it has blocks.  The length grows in
- * whole steps, because an fdatasync is slower when the length has changed. */
+/* Extends the file's length to at least `bytes`, but not beyond the disk space that is allocated
+ * for it.  The length grows in large steps, because an fdatasync is slower when the length has
+ * changed. */
 void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes);
 
-/* Returns false if writing `bytes` of pages needs new blocks that the disk lacks.  After true, the
- * other store leaves those blocks alone until this thread calls allocation_end_write. */
+/* Returns false if writing `bytes` of pages needs more new blocks than the disk has free.
+ * Otherwise reserves the blocks until this thread calls allocation_end_write, so that the process's
+ * other store (log or state) does not take them. */
 bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_t bytes);
 void allocation_end_write(void);
 
@@ -76,28 +88,34 @@ void allocation_end_write(void);
 /* Call after a commit that added `grown_bytes` to the pages in use, and freed `freed_bytes`. */
 void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
                           uint64_t freed_bytes);
-/* Releases disk blocks for a write of `bytes`, and returns true if the write should be tried again.
- * `code` is the errno with which the write failed, or 0 if allocation_begin_write refused it. */
+/* Gives reserved disk blocks back to the file system, to make room for a write of `bytes`.  Returns
+ * true if the write should be tried again.  `code` is the errno with which the write failed, or 0
+ * if allocation_begin_write refused the write. */
 bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code);
-/* Returns true if the disk is short, and would gain from the pages that the last commit freed. */
+/* Returns true if a copy-on-write file system is so full that the blocks of recently freed LMDB
+ * pages should be given back to it. */
 bool allocation_wants_free_pages(const struct allocation *allocation, MDB_env *env);
-/* Serves the event loop's request, and regains the blocks that were released for earlier writes. */
+/* Allocates the blocks that the event loop has asked for with allocation_request.  Also reserves
+ * again the blocks that were released to make room for earlier writes. */
 void allocation_maintain(struct allocation *allocation, MDB_env *env);
 
 /* ---- Call these only on the event loop's thread. */
 
-/* Asks for store_space.allocated_bytes to reach `bytes`.  The caller wakes the writer thread. */
+/* Asks the writer thread to allocate disk blocks until store_space.allocated_bytes reaches `bytes`.
+ * The caller must wake that thread. */
 void allocation_request(struct allocation *allocation, uint64_t bytes);
-/* Overwrites *out.  `pinned_bytes`, `pinned_by` and `blocked` are left 0 for the caller to set. */
+/* Fills *out with the store's current disk space figures.  The fields `pinned_bytes`, `pinned_by`
+ * and `blocked` are left 0, for the caller to set. */
 void allocation_measure(struct allocation *allocation, MDB_env *env, uint64_t used_bytes,
                         struct store_space *out);
-/* Returns the free space that the disk will have once the removed file of `env` is closed. */
+/* Returns how much free space the disk will have once `env` is closed.  The data file of `env` has
+ * already been unlinked, so closing it frees its blocks. */
 uint64_t allocation_disk_without(MDB_env *env);
 
 /* ---- Any thread may call this. */
 
-/* Returns the size of the largest snapshot that the data directory `path` can receive.
- * `removed_bytes` is the size of the old state if that may be removed first, and otherwise 0. */
+/* Returns the size of the largest snapshot that the data directory `path` can receive.  If the old
+ * state may be removed first to make room, pass its size as `removed_bytes`.  Otherwise pass 0. */
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes);
 
 #endif

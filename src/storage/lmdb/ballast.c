@@ -1,12 +1,12 @@
-/* ballast.c - allocates and releases the blocks of a ballast, the file without useful contents that
- * holds disk space for a store (ballast.h).
+/* ballast.c - grows and shrinks a ballast: a filler file that reserves disk space for a store
+ * (ballast.h).
  *
- * Each piece of the file is allocated by a call of its own, because btrfs frees the blocks of one
- * call only all together.
+ * The file grows in pieces of equal size.  Each piece gets its own fallocate call, because btrfs
+ * can free the blocks of one call only as a whole.
  *
- * Releasing blocks must work when nothing else does.  Shortening a file writes metadata, and btrfs
- * refuses that once a quota or its space for metadata is used up.  Removing a file is always
- * allowed.  So a ballast that cannot be shortened is removed, and made again with the smaller
+ * Shrinking must work even on a completely full disk.  Truncating a file writes metadata, which
+ * btrfs refuses once a quota or the metadata space is used up.  But removing a file is always
+ * allowed.  So if the ballast cannot be truncated, it is removed and created again with the smaller
  * size. */
 #include "ballast.h"
 
@@ -66,8 +66,8 @@ uint64_t ballast_bytes(const char *path)
     return size_of(path).length;
 }
 
-/* Adds `piece_bytes` of allocated blocks to the end of the ballast file.  Returns 0 or an errno.
- * After a failure, the file may have a part of the piece. */
+/* Appends `piece_bytes` of allocated blocks to the ballast, a filler file that reserves disk space.
+ * Returns 0 or an errno.  After a failure, some of the blocks may have been appended. */
 static int append_piece(const char *path, uint64_t piece_bytes)
 {
     int fd = open_or_create(path);
@@ -76,8 +76,9 @@ static int append_piece(const char *path, uint64_t piece_bytes)
     struct ballast_size before = size_of(path);
     int code = fallocate(fd, 0, (off_t)before.length, (off_t)piece_bytes) == 0 ? 0 : errno;
     bool has_blocks = code == 0 && size_of(path).block_bytes >= before.block_bytes + piece_bytes;
-    /* Some file systems lack fallocate, and on ZFS it takes no blocks.  Random bytes take blocks
-     * even if the file system compresses. */
+    /* If fallocate has not allocated the blocks, write real data instead.  Some file systems lack
+     * fallocate, and on ZFS it allocates nothing.  The data is random, so that the file system
+     * cannot compress it. */
     if (!has_blocks && !lmdb_is_disk_full(code)) {
         void *noise = memory_new(piece_bytes);
         random_bytes(noise, piece_bytes);
@@ -133,8 +134,9 @@ uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
             if (code == 0)
                 made += piece_bytes;
         }
-        /* If even the smaller ballast does not fit, the file system is full again.  The next round
-         * gives up one more piece, which leaves space for the caller's write. */
+        /* If the ballast (the file that reserves disk space) does not fit even at the smaller size,
+         * the file system is full again.  Retry with one piece less than did fit, to leave space
+         * for the caller's write. */
         if (code != 0)
             target = excess(made, piece_bytes);
         if (made == 0)

@@ -1,7 +1,8 @@
-/* bulk_load.c - fills a new LMDB file in many small transactions, none of which is flushed.
+/* bulk_load.c - fills a new LMDB file in many small transactions, without an fsync after each.
  *
- * The disk writes one transaction while the next is being built.  So memory stays bounded, and an
- * fdatasync of the Raft log never queues behind more than one such transaction. */
+ * The kernel writes one transaction to disk while the next is being built.  So memory use stays
+ * bounded, and an fdatasync of the Raft log never waits behind more than one of these
+ * transactions. */
 #include "bulk_load.h"
 
 #include "../crash_point.h"
@@ -18,7 +19,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-/* A transaction holds at most 2 MiB of rows, and at most an eighth of the whole file. */
+/* A bulk load commits in steps.  Each transaction holds at most 2 MiB of rows, and at most an
+ * eighth of the space allocated for the file. */
 enum { STEP_BYTES_MAX = 2 * 1024 * 1024, STEPS_MIN = 8 };
 
 void bulk_load_open(struct bulk_load *load, const char *path, const char *name, uint64_t map_bytes,
@@ -59,8 +61,8 @@ enum err bulk_load_step(struct bulk_load *load)
     return lmdb_err(load->txn.code);
 }
 
-/* bulk_load_open allocated blocks by an estimate.  Truncating the file to its own length frees
- * those that were not needed. */
+/* bulk_load_open preallocated disk blocks from an estimate of the size.  Truncating the file to its
+ * current length frees the unused blocks beyond its end. */
 enum err bulk_load_finish(struct bulk_load *load, uint64_t spare_bytes)
 {
     if (lmdb_txn_commit(&load->txn) != 0)

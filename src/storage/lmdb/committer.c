@@ -2,18 +2,20 @@
  *
  * The committer measures the finished transaction, allocates its blocks, and limits LMDB to those
  * blocks during the commit.  LMDB finds a place for every page before it writes the first one.  So
- * a lack of space shows as MDB_MAP_FULL while nothing is written yet, and the transaction can wait.
+ * a lack of space shows up as MDB_MAP_FULL before anything is written, and the transaction can be
+ * retried later.
  *
- * On a copy-on-write file system, writing the pages can still fail.  Such a failure has changed
- * only free pages, so the transaction can wait as well.  A failed fdatasync or header write must
- * end the process, but LMDB returns the same error for those.  A count of the calls of fdatasync
- * tells the two cases apart.
+ * On a copy-on-write file system, writing the pages can still fail.  That failure has touched only
+ * free pages, so the transaction can be retried too.  A failed fdatasync or meta page write,
+ * however, must end the process.  LMDB returns the same error in both cases, so the committer tells
+ * them apart by counting the calls of fdatasync.
  *
- * A large delete has a further problem.  LMDB lists the pages that a commit frees in one row.  For
- * more than about 500 pages, that row needs adjacent free pages, which a full file may lack.  So
- * the last attempt commits without the list, and several small commits add the freed pages right
- * afterwards.  Until then those pages are *unlisted*.  After a crash in between, the next start
- * finds them by checking the whole file. */
+ * A large delete has a further problem.  LMDB's free list stores all pages that one commit frees in
+ * a single row.  For more than about 500 pages, that row needs adjacent free pages, which a full
+ * file may lack.  As a last resort, the committer commits the transaction without that row.
+ * Several small commits then add the freed pages to the free list.  Until they do, the pages are
+ * *unlisted*.  If the process crashes in between, the next start finds the unlisted pages by
+ * checking the whole file. */
 #include "committer.h"
 
 #include "../lmdb_internals/lmdb_numbers.h"
@@ -41,14 +43,15 @@ static void add_unlisted(void *arg, uint64_t page)
     struct committer *committer = arg;
     size_t n = committer->n_unlisted;
     bool is_zero_or_power_of_two = (n & (n - 1)) == 0;
-    if (is_zero_or_power_of_two) /* The array doubles, so it is full at exactly these counts. */
+    if (is_zero_or_power_of_two) /* Double the array whenever the count reaches a power of two. */
         committer->unlisted = memory_grow(committer->unlisted, 2 * n + 1, sizeof(size_t));
     committer->unlisted[n] = page;
     committer->n_unlisted++;
 }
 
-/* Finds the free pages that a crash has kept out of LMDB's free list.  That takes a check of the
- * whole file, so it is done only if the file has more pages than are in use or listed. */
+/* After a crash, some free pages may be missing from LMDB's free list.  This function finds them.
+ * That needs a scan of the whole file, so it runs only if the used pages and the listed free pages
+ * do not add up to the file's total. */
 static void find_unlisted(struct committer *committer, uint64_t used_bytes)
 {
     const struct page_visitor visitor = { .unlisted = add_unlisted, .arg = committer };
@@ -90,7 +93,8 @@ static void withhold_freed_pages(struct committer *committer, MDB_txn *txn)
 
 /* What a transaction does to the file if it is committed. */
 struct effect {
-    /* The sizes of the pages that are in use afterwards, that are freed, and that are written. */
+    /* The total size of the pages in use after the commit, of the pages that the commit frees, and
+     * of the pages that it writes. */
     uint64_t used_bytes, freed_bytes, written_bytes;
     bool was_refused; /* True if the write did not begin, because the disk lacked free blocks. */
 };
@@ -110,7 +114,9 @@ static struct effect measure(const struct committer *committer, MDB_txn *txn)
         all[i] = LMDB_RESERVED_HANDLES + i;
     uint64_t used = lmdb_used_bytes(txn, all, ENV_DBS_MAX);
     uint64_t freed = lmdb_private_count_freed(txn) * lmdb_page_bytes(committer->env);
-    /* Each written page either adds to the pages in use, or replaces a freed page. */
+    /* Each page that the transaction writes either increases the number of pages in use, or
+     * replaces a page that the transaction frees.  So the bytes written are the growth plus the
+     * freed bytes, plus the list of freed pages. */
     uint64_t written = excess(used + freed, committer->used_bytes) + free_list_bytes(txn);
     return (struct effect){ .used_bytes = used, .freed_bytes = freed, .written_bytes = written };
 }
@@ -126,8 +132,9 @@ static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struc
     return !effect->was_refused;
 }
 
-/* Commits `txn`, or makes it fail if the file cannot get the blocks for it.  `used` is the value
- * that the committer_build_fn has returned. */
+/* Commits `txn`.  If the file cannot get the disk blocks that `txn` needs, marks `txn` as failed
+ * instead.  `used` is the return value of the committer_build_fn: the size of the pages in use
+ * after `txn`, or 0 if `txn` may use the reserved blocks. */
 static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn, uint64_t used,
                               enum attempt attempt, struct effect *effect)
 {
@@ -141,9 +148,10 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     uint64_t disk_left_bytes = attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0;
     uint64_t owned = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);
     bool grows = end > (info.me_last_pgno + 1) * page;
-    /* The tail is the last step of the allocated blocks, which only transactions that free space
-     * may use.  One of those may already have moved the file's end into the tail.  So a transaction
-     * that does not move the end only has to leave as many bytes unused as the tail has. */
+    /* The last `tail` bytes of the allocated blocks are reserved for transactions that free space.
+     * Such a transaction may already have moved the end of the file into the reserve.  So if this
+     * transaction does not grow the file, it only has to leave `tail` bytes unused anywhere in the
+     * file. */
     uint64_t occupied = grows ? end : used;
     bool may_take_tail = used == 0;
     bool takes_tail = occupied + tail > owned;
@@ -154,8 +162,10 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     *effect = measure(committer, txn->txn);
     if (!begin_write(committer, txn, effect))
         return;
-    /* LMDB never writes a page that a transaction has both added and freed.  Such a page may lie
-     * beyond the file's length only if it is in the free list, or the file would look truncated. */
+    /* LMDB never writes a page that a transaction has both added and freed, so the commit may leave
+     * the file shorter than `end`.  A page beyond the end of the file makes the file look
+     * truncated, unless the page is in the free list.  ATTEMPT_FREE_LATER keeps freed pages out of
+     * that list for now.  So extend the file here. */
     if (grows || attempt == ATTEMPT_FREE_LATER)
         allocation_lengthen(&committer->allocation, env, end);
     size_t unlisted_before = committer->n_unlisted;
@@ -170,9 +180,9 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     allocation_end_write();
 }
 
-/* Returns true if it is certain that LMDB has not called fdatasync since paced_flush_count returned
- * `count_before`.  A count of 0 could also mean that LMDB's calls bypass our counting wrapper.  In
- * that case one call is forced, to see whether it is counted. */
+/* Returns true if LMDB has certainly not called fdatasync since paced_flush_count returned
+ * `count_before`.  If the count is still 0, LMDB might be bypassing our wrapper that counts the
+ * calls.  To rule that out, this function forces an fdatasync and checks that it is counted. */
 static bool no_flush_has_begun(MDB_env *env, uint64_t count_before)
 {
     if (paced_flush_count() != count_before)
@@ -182,8 +192,8 @@ static bool no_flush_has_begun(MDB_env *env, uint64_t count_before)
     return mdb_env_sync(env, 1) == 0 && paced_flush_count() > 0;
 }
 
-/* Returns true if `txn` has failed only for lack of space, and has changed no page that is in
- * use. */
+/* Returns true if the failed `txn` can safely be tried again.  That requires that it failed for
+ * lack of space, and did not change any page that is in use. */
 static bool may_be_retried(MDB_env *env, const struct lmdb_txn *txn, uint64_t flushes_before)
 {
     if (txn->code == MDB_MAP_FULL)
@@ -201,7 +211,8 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
     struct lmdb_txn txn = { 0 };
     uint64_t flushes = paced_flush_count();
     *effect = (struct effect){ 0 };
-    /* Beginning a transaction writes to LMDB's lock file, which can need a new block too. */
+    /* Check for disk space first: even beginning a transaction writes to LMDB's lock file, which
+     * can need a new disk block. */
     if (!begin_write(committer, &txn, effect))
         return txn;
     lmdb_txn_begin(&txn, committer->env);
@@ -214,9 +225,9 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
     return txn;
 }
 
-/* Calls try_once, and repeats that while the disk is full and the store can release blocks.  Space
- * can be missing at three points, hence three retries: when the transaction begins, before its
- * pages are written, and while they are written. */
+/* Calls try_once.  If the disk is full and the store can release some of its reserved blocks,
+ * releases them and tries again.  There are up to three retries, because space can run out at three
+ * points: when the transaction begins, before its pages are written, and while they are written. */
 static struct lmdb_txn try_commit(struct committer *committer, enum attempt attempt,
                                   committer_build_fn *build, void *arg)
 {
@@ -238,15 +249,16 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
     return txn;
 }
 
-/* Returns how many unlisted pages one commit adds to LMDB's free list.  Their numbers fill at most
- * half a page, because the commit frees further pages itself, and the whole list must fit in one
- * page. */
+/* Some freed pages may not be in LMDB's free list yet (`unlisted`).  Returns how many of them the
+ * next commit should add.  The commit's whole list must fit in one page, and the commit frees some
+ * pages itself, so the added page numbers may fill only half a page. */
 static size_t pages_to_list(const struct committer *committer)
 {
     return MIN(committer->n_unlisted, lmdb_page_bytes(committer->env) / 2 / sizeof(size_t));
 }
 
-/* A committer_build_fn that changes no data, and adds some unlisted pages to LMDB's free list. */
+/* A committer_build_fn that changes no data.  It only takes some of the free pages that are not yet
+ * in LMDB's free list (`committer->unlisted`), and adds them to that list. */
 static uint64_t build_release(void *arg, struct lmdb_txn *txn, enum attempt attempt)
 {
     const struct committer *committer = arg;
@@ -276,7 +288,8 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
 {
     struct lmdb_txn txn = { .code = MDB_MAP_FULL };
     committer->commit_us = 0;
-    /* While the store is blocked, the first two attempts have failed already, and are skipped. */
+    /* `blocked` means that the previous write did not fit.  The attempts before ATTEMPT_ALL_SPACE
+     * have then failed already, so skip them. */
     enum attempt attempt = committer->blocked ? ATTEMPT_ALL_SPACE : first;
     for (; txn.code != 0 && attempt < ATTEMPT_ALL_SPACE; attempt++)
         txn = try_commit(committer, attempt, build, arg);
@@ -284,8 +297,8 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
         committer_release_pages(committer);
         txn = try_commit(committer, ATTEMPT_ALL_SPACE, build, arg);
     }
-    /* If the changes fitted and only the commit failed, the list of freed pages is what lacks
-     * space. */
+    /* If the changes fit and only the commit failed, there was no space for LMDB's list of freed
+     * pages.  Retry, and record those pages in later commits. */
     if (txn.code == MDB_MAP_FULL && txn.committing)
         txn = try_commit(committer, ATTEMPT_FREE_LATER, build, arg);
     if (txn.code == 0)

@@ -13,8 +13,8 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-/* A transaction that does not fit is built and tried again, each time with one more of these
- * remedies. */
+/* If an LMDB transaction fails for lack of space, the store builds it again and retries.  Each
+ * retry adds the next of these remedies. */
 enum attempt {
     ATTEMPT_FIRST,
     /* The store cuts large rows into parts, so that no row needs adjacent free pages. */
@@ -22,8 +22,8 @@ enum attempt {
     /* The transaction may also use the pages that the previous commit freed, and the last 16 MiB of
      * the disk. */
     ATTEMPT_ALL_SPACE,
-    /* The freed pages enter LMDB's free list in later commits, because a long list would need
-     * adjacent free pages. */
+    /* The pages that the transaction frees are added to LMDB's free list only in later commits,
+     * because storing one long list of them would itself need adjacent free pages. */
     ATTEMPT_FREE_LATER,
 };
 
@@ -31,34 +31,40 @@ struct committer {
     const char *name; /* The store's name for messages: "log" or "state". */
     MDB_env *env;
     struct allocation allocation;
-    /* True if the last committer_write did not fit.  The event loop reads this field. */
+    /* True if the last committer_write failed for lack of space.  The event loop reads this
+     * field. */
     atomic_bool blocked;
     uint64_t commit_us;  /* The time that the last committer_write spent in LMDB's commits. */
     uint64_t used_bytes; /* The size of the pages in use after the last commit. */
-    /* True if committer_release_pages has made the pages that the last write freed reusable. */
+    /* True if the pages freed by the last write can be reused, because committer_release_pages has
+     * run. */
     bool released;
     size_t *unlisted; /* The numbers of the free pages that are not yet in LMDB's free list. */
     size_t n_unlisted;
 };
 
-/* Makes a transaction's changes in `txn`.  It is called again for each attempt.  Returns the size
- * of the pages in use after the changes.  Returns 0 instead if the transaction may use the last
- * step of the allocated blocks, which is kept for transactions that free space. */
+/* A callback that makes a transaction's changes in `txn`.  It is called again for each attempt.
+ * Returns the total size of the pages in use after the changes.
+ *
+ * The end of the file's allocated space is reserved for transactions that free space.  The callback
+ * returns 0 instead of the size to let its transaction use this reserve. */
 typedef uint64_t committer_build_fn(void *arg, struct lmdb_txn *txn, enum attempt attempt);
 
-/* Begins to work on `env`, whose pages in use take `used_bytes`.  `committer` must be zeroed, or
- * have been attached to the file that `env` replaces. */
+/* Attaches the committer to `env`.  `used_bytes` is the size of the pages in use in `env`.
+ * `committer` must be zeroed, unless it was attached before and `env` replaces the previous
+ * file. */
 void committer_attach(struct committer *committer, const char *name, MDB_env *env,
                       uint64_t used_bytes);
 void committer_fini(struct committer *committer);
 
-/* Builds a transaction with `build`, and commits it, beginning with the attempt `first`.  Returns
- * true when the transaction is durable.  Returns false if it does not fit now; it has then changed
- * nothing.  Any other failure ends the process. */
+/* Builds a transaction with `build` and commits it.  If the transaction does not fit, it is retried
+ * with the further remedies of enum attempt; `first` is the attempt to start with.  Returns true
+ * when the transaction is durable.  Returns false, with nothing changed, if there is no space for
+ * it now.  Any other failure ends the process. */
 MUST_CHECK bool committer_write(struct committer *committer, enum attempt first,
                                 committer_build_fn *build, void *arg);
-/* Makes the pages that the last write freed reusable.  LMDB reuses them only after a further
- * commit, so this function makes an empty one if necessary. */
+/* Lets LMDB reuse the pages that the last write freed.  LMDB reuses freed pages only after a
+ * further commit, so this function commits an empty transaction if necessary. */
 void committer_release_pages(struct committer *committer);
 /* Call when the writer thread is idle.  Clears the reader slots of dead processes, and allocates
  * the blocks that the event loop has requested. */

@@ -1,5 +1,6 @@
-/* copy_on_write.c - trades disk blocks between a store's ballast file, the free pages of its data
- * file, and the file system, so that a commit finds the new blocks that it needs. */
+/* copy_on_write.c - on a copy-on-write file system, makes sure that each commit finds the new disk
+ * blocks that it needs.  To that end it moves blocks between the file system's free space, the free
+ * pages of the store's data file, and the ballast, a file that only reserves blocks (ballast.h). */
 #include "copy_on_write.h"
 
 #include "../disk_size.h"
@@ -24,19 +25,22 @@
 #include <unistd.h>
 
 enum {
-    /* Beyond one step, a ballast always has this much, so that deletes can be written. */
+    /* The ballast is a file that reserves disk space for commits.  Its minimum size is `step_bytes`
+     * plus this much, so that deletes can still be written when the disk is full. */
     BALLAST_FOR_DELETES_BYTES = DISK_RESERVE_BYTES / 4,
     RETRY_MS = 1000, /* The pause before asking again for blocks that the file system refused. */
 };
 
 /* ---- the free space of the disk */
 
-/* The disk space that writes in progress will take: those of both stores, and of this thread. */
+/* The disk space that writes in progress will take.  `claimed_bytes` is the total for the log store
+ * and the state store, and `own_claim_bytes` is this thread's part of it. */
 static atomic_uint_fast64_t claimed_bytes;
 static _Thread_local uint64_t own_claim_bytes;
 
-/* Some quotas are hidden from disk_size_of.  After a quota has refused a write of either store,
- * both stores assume for a while that little space is free, whatever the file system reports. */
+/* disk_size_of cannot see every kind of disk quota.  So after a write to the log or the state has
+ * failed with EDQUOT, both stores assume for NEAR_QUOTA_MS that at most NEAR_QUOTA_FREE_BYTES are
+ * free, whatever the file system reports. */
 enum { NEAR_QUOTA_MS = 60 * 1000, NEAR_QUOTA_FREE_BYTES = DISK_RESERVE_BYTES / 4 };
 static atomic_uint_fast64_t near_quota_until_ms;
 
@@ -57,15 +61,18 @@ static void note_refusal(struct copy_on_write *blocks, int code)
         near_quota_until_ms = clock_monotonic_ms() + NEAR_QUOTA_MS;
 }
 
-/* Lowers the reported free space to what may be assumed near a hidden quota. */
+/* Returns the free space that the store may count on.  The file system's figure, `reported_bytes`,
+ * ignores some disk quotas.  So for a while after a quota has refused a write, the result is capped
+ * at NEAR_QUOTA_FREE_BYTES. */
 static uint64_t assumed_free_bytes(uint64_t reported_bytes)
 {
     bool is_near_quota = clock_monotonic_ms() < near_quota_until_ms;
     return is_near_quota ? MIN(reported_bytes, NEAR_QUOTA_FREE_BYTES) : reported_bytes;
 }
 
-/* LMDB writes its header after it has flushed a commit's pages, when a lack of space would end the
- * process.  So every write must find this much free space beyond its pages. */
+/* Returns how much free disk space a write needs in addition to its pages.  LMDB writes its header
+ * page last, after it has flushed the commit's other pages.  Running out of space at that point
+ * would end the process. */
 static uint64_t header_margin(const struct copy_on_write *blocks)
 {
     return blocks->step_bytes / 2;
@@ -78,17 +85,20 @@ static void publish_ballast(struct copy_on_write *blocks, MDB_env *env)
     blocks->spare_bytes = MIN(ballast_bytes(lmdb_path(env)), blocks->wanted_bytes);
 }
 
-/* Releases whole pieces of the ballast, until it has at most `bytes`. */
+/* Shrinks the ballast (the filler file that reserves disk space) in steps of `step_bytes`, until
+ * its size is at most `bytes`. */
 static void shrink_ballast(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes)
 {
     blocks->uncounted_bytes += ballast_shrink(lmdb_path(env), bytes, blocks->step_bytes);
 }
 
-/* Grows the ballast to `wanted_bytes`, but leaves at least one step of the disk free for the writes
- * that are about to begin.  Returns 0 or an errno.
+/* Grows the ballast (the file that reserves disk space) to `wanted_bytes`, in pieces of
+ * `step_bytes`.  Leaves at least `step_bytes` of the disk free for upcoming writes.  Returns 0 or
+ * an errno.
  *
- * A quota that disk_size_of cannot see shows only when it refuses a piece.  By then the ballast has
- * taken that last step, so it releases one piece, and pauses before it tries to grow again. */
+ * The disk may have a quota that disk_size_of cannot see.  Then the ballast grows until it gets
+ * EDQUOT, and leaves no room for writes.  In that case this function releases one piece, and does
+ * not try again for RETRY_MS. */
 static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
 {
     const char *path = lmdb_path(env);
@@ -115,7 +125,8 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
     return code;
 }
 
-/* Shrinks or grows the ballast to `wanted_bytes`, rounded up to whole pieces. */
+/* Shrinks or grows the ballast (the filler file that reserves disk space) to
+ * `blocks->wanted_bytes`, rounded up to a multiple of `step_bytes`. */
 static void resize_ballast(struct copy_on_write *blocks, MDB_env *env)
 {
     blocks->wanted_bytes = MAX(blocks->wanted_bytes, blocks->least_bytes);
@@ -129,8 +140,9 @@ static void resize_ballast(struct copy_on_write *blocks, MDB_env *env)
 
 /* ---- the free pages of the data file */
 
-/* Turns the free pages that no reader can see into holes.  The syncfs afterwards corrects the free
- * space that btrfs reports, which would otherwise lag by up to half a minute. */
+/* Returns free pages to the file system by punching holes in the data file, except for pages that a
+ * reader can still see.  It then calls syncfs, because the free space that btrfs reports would
+ * otherwise lag by up to half a minute. */
 static void return_free_pages(struct copy_on_write *blocks, MDB_env *env)
 {
     int fd = lmdb_fd(env);
@@ -144,14 +156,16 @@ static void return_free_pages(struct copy_on_write *blocks, MDB_env *env)
     blocks->uncounted_bytes = 0;
 }
 
-/* Returns true if regaining `bytes` is worth the cost of making holes and calling syncfs.  The
- * threshold falls with the free space, and is 0 on a full disk. */
+/* Returns true if giving `bytes` back to the file system is worth the cost of punching holes and
+ * calling syncfs.  The less free space the disk has, the lower the threshold; on a full disk it is
+ * 0. */
 static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
     enum {
-        AMPLE_DISK_DIVISOR = 4, /* Usually, a quarter of the free space above the disk's reserve. */
+        /* Normally the threshold is a quarter of the free space that exceeds DISK_RESERVE_BYTES. */
+        AMPLE_DISK_DIVISOR = 4,
         SHORT_DISK_DIVISOR =
-            16, /* Near that reserve, a sixteenth of all free space, up to a step. */
+            16, /* On a nearly full disk, the threshold is 1/16 of the free space, up to 1 MiB. */
     };
     uint64_t free_bytes = assumed_free_bytes(unclaimed_bytes(env));
     uint64_t on_ample_disk = excess(free_bytes, DISK_RESERVE_BYTES) / AMPLE_DISK_DIVISOR;
@@ -165,8 +179,8 @@ static void return_free_pages_if_due(struct copy_on_write *blocks, MDB_env *env)
         return_free_pages(blocks, env);
 }
 
-/* The commit that releases free pages frees a few pages itself.  Those must not count, or one such
- * commit would follow the other on a full disk. */
+/* The commit that releases free pages itself frees a few more.  So ignore any amount below
+ * header_margin.  Otherwise, on a full disk, each releasing commit would trigger another. */
 bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env *env)
 {
     return blocks->unreturned_bytes >= header_margin(blocks) &&
@@ -187,7 +201,8 @@ void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t st
     blocks->least_bytes = step_bytes + (is_small ? step_bytes : BALLAST_FOR_DELETES_BYTES);
     blocks->wanted_bytes = ballast_bytes(path) + beyond_length;
     blocks->regrow_ms = 0;
-    blocks->unreturned_bytes = file.block_bytes; /* Any page of the file may be a free one. */
+    /* It is not known yet which pages are free, so assume that all of them may be. */
+    blocks->unreturned_bytes = file.block_bytes;
     blocks->returned_before = 0;
     resize_ballast(blocks, env);
 }
@@ -197,8 +212,9 @@ bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t byt
     uint64_t wanted_before = blocks->wanted_bytes;
     blocks->wanted_bytes = MAX(wanted_before, bytes);
     resize_ballast(blocks, env);
-    /* The part that the disk refused is forgotten, or the ballast would take any space that is
-     * freed later, even when no write needs it any more. */
+    /* If the ballast could not grow to `bytes`, stop wanting the missing part.  Otherwise the
+     * ballast would take any disk space that is freed later, even when no write needs that space
+     * any more. */
     blocks->wanted_bytes = MAX(wanted_before, blocks->spare_bytes);
     return_free_pages_if_due(blocks, env);
     return blocks->spare_bytes >= bytes;
@@ -226,20 +242,22 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
 {
     bool has_failed = code != 0;
     note_refusal(blocks, code);
-    if (has_failed) /* The failed write may have filled holes, so all free pages are visited again.
-                     */
+    /* Punch holes for all free pages again, because the failed write may have filled some. */
+    if (has_failed)
         blocks->returned_before = 0;
     return_free_pages(blocks, env);
 
     uint64_t needed = bytes + header_margin(blocks);
     uint64_t ballast = ballast_bytes(lmdb_path(env));
-    /* A failed write shows that the reported free space is wrong, so none of it is counted. */
+    /* If a write has failed for lack of space, the file system's report of its free space is wrong.
+     * In that case, assume that no space is free. */
     uint64_t missing = has_failed ? MIN(needed, ballast) : excess(needed, unclaimed_bytes(env));
     if (missing > ballast)
         return false;
     if (missing > 0)
         shrink_ballast(blocks, env, ballast - missing);
-    /* The next copy_on_write_begin_write must see the released blocks, which takes a syncfs. */
+    /* Call return_free_pages again for its syncfs.  Without the syncfs, the next
+     * copy_on_write_begin_write would not see the released blocks as free space. */
     if (!has_failed)
         return_free_pages(blocks, env);
     publish_ballast(blocks, env);
@@ -253,10 +271,11 @@ void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_
     blocks->unreturned_bytes += freed_bytes;
     return_free_pages_if_due(blocks, env);
 
-    /* While the disk has plenty of space, new pages come from there, and the ballast keeps its
-     * size. Near the disk's reserve, the ballast shrinks by as much as the data grows.  That begins
-     * one step above the reserve, so that the other store can get the space that this one leaves.
-     */
+    /* The ballast is the filler file that reserves disk space.  While the disk has plenty of free
+     * space, the data file grows into that space, and the ballast keeps its size.  When the free
+     * space nears DISK_RESERVE_BYTES, the ballast shrinks by as much as the data has grown.  The
+     * shrinking begins DATA_FILE_STEP_BYTES above the reserve, so that the node's other store (log
+     * or state) can still allocate space. */
     uint64_t free_bytes = assumed_free_bytes(disk_free_bytes(env));
     uint64_t deficit = excess(DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES, free_bytes);
     blocks->wanted_bytes = excess(blocks->wanted_bytes, MIN(grown_bytes, deficit));
@@ -271,7 +290,8 @@ bool copy_on_write_wait_for_lock_page(const char *file)
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
     const char *path = dirname(copy);
-    /* Even an empty ballast tells the store, when it next opens its file, to use this strategy. */
+    /* Create the ballast, the file that reserves disk space.  Even if it stays empty, its presence
+     * makes the store use the copy-on-write strategy when the store is next opened. */
     int code = ballast_create(path);
     if (code != 0 && !lmdb_is_disk_full(code))
         return false;

@@ -1,17 +1,18 @@
-/* copy_on_write.h - holds disk space for a store on a file system that needs new blocks to
- * overwrite old ones, such as btrfs or ZFS.  This is the second of the two strategies of
- * allocation.h.
+/* copy_on_write.h - reserves disk space for a store on a copy-on-write file system, such as btrfs
+ * or ZFS.  This is the second of the two strategies in allocation.h.
  *
- * There, the blocks of the data file do not guarantee that a write succeeds.  So a second file
- * without contents, the *ballast* (ballast.h), holds the space, and is shortened just before a
- * write that the disk could not take otherwise.  The free pages of the data file are useless to the
- * store, and go back to the file system as holes.
+ * On these file systems even an overwrite needs new blocks, so preallocating the data file does not
+ * guarantee that a write succeeds.  A separate file without contents, the *ballast* (ballast.h),
+ * holds the space instead.  It is shortened just before a write that would not fit on the disk
+ * otherwise.  The blocks of the data file's free pages are useless to the store, so it punches
+ * holes there to return them to the file system.
  *
- * For example, a commit will write 3 MiB, and the disk has 1 MiB free.  With half a MiB for LMDB's
- * header, 2.5 MiB are missing, so the ballast shrinks by three pieces of 1 MiB.  After the commit,
- * the pages that it freed become holes, and the ballast grows again by as much as the disk allows.
+ * For example, a commit will write 3 MiB, plus half a MiB for LMDB's header, and the disk has 1 MiB
+ * free.  That is 2.5 MiB too little, so the ballast shrinks by three pieces of 1 MiB.  After the
+ * commit, the pages that it freed become holes, and the ballast grows again by as much as the disk
+ * allows.
  *
- * Call these functions only on the store's writer thread, unless they say otherwise. */
+ * Call these functions only on the store's writer thread, unless their comments say otherwise. */
 #ifndef STORAGE_LMDB_COPY_ON_WRITE_H
 #define STORAGE_LMDB_COPY_ON_WRITE_H
 
@@ -22,37 +23,52 @@
 #include <stdint.h>
 
 struct copy_on_write {
-    uint64_t step_bytes;   /* The ballast grows and shrinks in pieces of this size. */
-    uint64_t least_bytes;  /* The smallest ballast with which a node can still vote and delete. */
-    uint64_t wanted_bytes; /* The size that the ballast is brought to whenever the disk allows. */
-    /* After a refusal by a quota, the ballast does not grow before this time. */
+    /* The ballast, a filler file that reserves disk space, grows and shrinks in pieces of this
+     * size. */
+    uint64_t step_bytes;
+    /* The smallest size of the ballast (the file that reserves disk space) with which the node can
+     * still store a vote and apply deletes. */
+    uint64_t least_bytes;
+    /* The target size of the ballast file.  The file grows to this size whenever the disk has
+     * room. */
+    uint64_t wanted_bytes;
+    /* After a disk quota was exceeded (EDQUOT), the ballast file, which reserves disk space, does
+     * not grow again before this time. */
     uint64_t regrow_ms;
 
-    /* The size of the ballast, but at most `wanted_bytes`.  The event loop reads this field. */
+    /* The size of the ballast (the file that reserves spare disk blocks), capped at `wanted_bytes`.
+     * The event loop reads this field. */
     atomic_uint_fast64_t spare_bytes;
-    /* The errno of the last attempt to get blocks, or 0.  The event loop reads this field. */
+    /* The errno of the last attempt to allocate disk blocks, or 0.  The event loop reads this
+     * field. */
     atomic_int refusal;
 
-    /* The size of the blocks that were taken or released since the last syncfs.  The free space
-     * that btrfs reports may be wrong by this much. */
+    /* The total size of the disk blocks that were allocated or freed since the last syncfs.  The
+     * free space that btrfs reports may be wrong by this much. */
     uint64_t uncounted_bytes;
-    uint64_t unreturned_bytes; /* The size of the free pages that may still have disk blocks. */
-    /* The pages freed by LMDB transactions with an id below this one are holes already. */
+    /* The total size of LMDB's free pages whose disk blocks may not have been returned to the file
+     * system yet. */
+    uint64_t unreturned_bytes;
+    /* Pages that were freed by LMDB transactions with an id below this one have already been
+     * returned to the file system, by punching holes. */
     size_t returned_before;
 };
 
-/* Moves the spare blocks of the data file into the ballast, which is created if it is missing.  A
- * witness, which writes only a few pages, passes `is_small`. */
+/* Releases the disk blocks that the data file holds beyond its length, and gives that space to the
+ * ballast, a separate file that reserves disk space.  Creates the ballast if it is missing.
+ * `is_small` is true on a witness, which writes only a few pages. */
 void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
                          bool is_small);
 
-/* Tries to grow the ballast to `bytes`.  Returns false if the disk lacks the space. */
+/* Tries to grow the ballast, the file that holds disk space in reserve, to `bytes`.  Returns false
+ * if the disk lacks the space. */
 bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes);
 
-/* Returns true if the disk has the free space to write `bytes`.  The other store of this process
- * then leaves that space alone until this thread calls copy_on_write_end_write. */
+/* Reserves free disk space for a write of `bytes`, and returns false if the disk has too little.
+ * The log store and the state store share the disk, so each leaves the other's reservation alone.
+ * The reservation lasts until this thread calls copy_on_write_end_write. */
 bool copy_on_write_begin_write(const struct copy_on_write *blocks, MDB_env *env, uint64_t bytes);
-/* Does nothing if this thread has not begun a write. */
+/* Releases the disk space that this thread reserved with copy_on_write_begin_write, if any. */
 void copy_on_write_end_write(void);
 
 /* Releases disk blocks for a write of `bytes`, and returns true if the write should be tried again.
@@ -60,16 +76,19 @@ void copy_on_write_end_write(void);
 bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes, int code);
 
 /* Call after a commit that added `grown_bytes` to the pages in use, and freed `freed_bytes` of
- * pages.  Restores the ballast, and returns free pages to a disk that is getting short. */
+ * pages.  Grows the ballast, the file that holds spare disk space, back to its wanted size.  If the
+ * disk is getting full, also returns the data file's free pages to the file system. */
 void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_t grown_bytes,
                              uint64_t freed_bytes);
 
-/* Returns true if the disk is short enough that the data file's free pages should go back to it. */
+/* Returns true if the data file has enough free pages that they should be returned to the file
+ * system.  The threshold falls as the disk fills up. */
 bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env *env);
 
-/* LMDB writes to its lock file through a memory map, and on a full copy-on-write disk even that
- * raises SIGBUS.  The signal handler calls this function on any thread, with the path of that file.
- * It releases a piece of the ballast, or waits a second.  Returns true to repeat the write. */
+/* LMDB writes to its lock file through a memory map, which raises SIGBUS if a copy-on-write disk is
+ * full.  The signal handler then calls this function, on any thread, with the path of the lock
+ * file.  The function frees disk space by shrinking the ballast (a file that only reserves space),
+ * or else waits a second.  Returns true if the write should be retried. */
 bool copy_on_write_wait_for_lock_page(const char *file);
 
 #endif

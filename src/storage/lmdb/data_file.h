@@ -5,7 +5,8 @@
 #include <lmdb.h>
 #include <stdint.h>
 
-/* Disk blocks are allocated and released in steps of this size, except on a witness. */
+/* Disk blocks are allocated and released in steps of this size.  A witness (a voter without data)
+ * uses smaller steps. */
 enum { DATA_FILE_STEP_BYTES = 1024 * 1024 };
 
 struct data_file {

@@ -1,4 +1,5 @@
-/* in_place.c - gives a data file blocks with fallocate, without changing the file's length. */
+/* in_place.c - preallocates disk blocks for a data file with fallocate, without changing the file's
+ * length. */
 #include "in_place.h"
 
 #include "../disk_size.h"
@@ -13,8 +14,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* Returns an errno if the file system lacks the space, and otherwise 0.  Other errors are ignored:
- * some file systems have no fallocate, and the next write reports a disk that is really broken. */
+/* Allocates disk blocks for a range of the file.  Returns an errno if the file system lacks the
+ * space, and otherwise 0.  Other errors are ignored, because some file systems have no fallocate.
+ * If the disk is really broken, the next write will report it. */
 static int allocate(int fd, uint64_t from, uint64_t to)
 {
     if (fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from)) == 0)
@@ -27,11 +29,13 @@ static int allocate(int fd, uint64_t from, uint64_t to)
 void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
 {
     struct data_file file = data_file_of(env);
-    /* `block_bytes` includes the file system's own records of the file.  Rounding drops those. */
+    /* `block_bytes` includes the blocks that the file system uses for the file's metadata.
+     * Rounding down to whole steps leaves those blocks out. */
     uint64_t owned = MAX(file.length, file.block_bytes / step_bytes * step_bytes);
     /* A file that was copied may have holes, which this allocation fills. */
     blocks->refusal = allocate(file.fd, 0, owned);
-    /* A full XFS refuses even if there are no holes, so a refusal alone proves nothing. */
+    /* On a full XFS, the allocation fails even if the file has no holes.  So also check the file's
+     * block count. */
     bool has_holes = blocks->refusal != 0 && data_file_of(env).block_bytes < owned;
     if (has_holes) {
         off_t first_hole = lseek(file.fd, 0, SEEK_HOLE);
@@ -55,7 +59,8 @@ void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, u
         blocks->owned_bytes = end;
 }
 
-/* A file system without a size, such as ramfs, allocates nothing either, but is never full. */
+/* A file system without a size limit, such as ramfs, also ignores fallocate.  It is never full, so
+ * that does not count as ineffective. */
 bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env)
 {
     struct data_file file = data_file_of(env);
@@ -71,8 +76,8 @@ int in_place_prepare(int fd, uint64_t bytes)
         return errno;
     if (excess(end, (uint64_t)file.st_blocks * DEV_BSIZE) > disk_size_of(fd).free_bytes)
         return ENOSPC;
-    /* Each step is a call of its own, because btrfs can free the blocks of one call only together.
-     */
+    /* Allocate `step` bytes at a time, because btrfs can free the blocks of one allocation only all
+     * at once. */
     int code = 0;
     for (uint64_t at = 0; code == 0 && at < end; at += step)
         code = allocate(fd, at, at + step);

@@ -18,20 +18,22 @@ struct in_place {
     atomic_int refusal;               /* The errno of the last allocation, or 0 if it succeeded. */
 };
 
-/* Finds out how many blocks a newly opened file has, and fills its holes if the disk has space. */
+/* Sets `blocks->owned_bytes` for a newly opened file.  If the file has holes, allocates blocks for
+ * them, provided that the disk has space. */
 void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes);
 
-/* Allocates blocks up to the offset `bytes`, rounded up to whole steps, provided that
- * `disk_left_bytes` of the disk stay free.  Otherwise only sets `refusal`. */
+/* Allocates the file's disk blocks up to the offset `bytes`, rounded up to a multiple of
+ * `step_bytes`.  If that would leave less than `disk_left_bytes` free on the disk, it allocates
+ * nothing and sets `blocks->refusal` to ENOSPC. */
 void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, uint64_t bytes,
                    uint64_t disk_left_bytes);
 
-/* Returns true if fallocate has reported success without giving the file blocks, as on ZFS.  This
- * strategy is useless on such a file system. */
+/* Returns true if fallocate has reported success without giving the file any blocks, as on ZFS.  On
+ * such a file system, preallocating the data file cannot reserve space. */
 bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env);
 
-/* Allocates `bytes` and one more step for a new file that will replace a store's file.  Returns 0,
- * or the errno of the refusal. */
+/* Allocates `bytes` of disk space, plus a margin of DATA_FILE_STEP_BYTES, for the new file `fd`
+ * that will replace a store's file.  Returns 0 or an errno. */
 int in_place_prepare(int fd, uint64_t bytes);
 
 #endif

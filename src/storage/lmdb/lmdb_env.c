@@ -50,7 +50,9 @@ enum err storage_check_maps(const struct storage_options *options, char *message
     uint64_t state = options->state_map_bytes > 0 ? options->state_map_bytes : lmdb_map_default();
     uint64_t smaller = MAX(MIN(log, state), map_min);
     uint64_t larger = MAX(MAX(log, state), map_min);
-    uint64_t all_maps = smaller + 2 * larger; /* The third map may replace the larger file. */
+    /* A third file is mapped while it is built to replace the log or the state, so count the larger
+     * map twice. */
+    uint64_t all_maps = smaller + 2 * larger;
     uint64_t needed = all_maps / MAPS * ADDRESS_SPACE_SHARES;
     bool smaller_maps_fit = ADDRESS_SPACE_SHARES * map_min <= memory_address_space();
     if (needed > memory_address_space())
@@ -85,8 +87,8 @@ enum err lmdb_err(int code)
         return ERR_NO_SPACE;
     case LMDB_TRUNCATED:
     case MDB_CORRUPTED:
-    /* LMDB returns this code if an earlier call in the same transaction, such as a prefetch, met a
-     * damaged page. */
+    /* LMDB returns MDB_BAD_TXN if an earlier call in the same transaction, such as a prefetch, hit
+     * a damaged page. */
     case MDB_BAD_TXN:
     case MDB_PAGE_NOTFOUND:
     case MDB_INVALID:
@@ -173,8 +175,8 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
     return err;
 }
 
-/* Fails if the data file is missing or empty.  LMDB would silently create a new environment there,
- * and the node would have lost its votes and data. */
+/* Fails if the data file is missing or empty.  Without this check, LMDB would silently create an
+ * empty environment, and the node would start without its votes and data. */
 static enum err must_exist(const char *path, char *message)
 {
     char file[ENV_PATH_MAX];

@@ -29,11 +29,11 @@ enum shortage lmdb_shortage(const char *path);
 /* Formats `message`, which has STORAGE_MESSAGE_MAX bytes, and returns `err`. */
 enum err storage_fail(char *message, enum err err, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Returns the `enum err` for a code of LMDB or an errno, and sets `message` to "cannot <what>
- * <path>: <reason>; <advice>". */
+/* Converts `code`, an LMDB error code or an errno, to an `enum err`.  Also sets `message` to
+ * "cannot <what> <path>: <reason>; <advice>". */
 enum err storage_fail_code(char *message, int code, const char *what, const char *path);
 
-/* Returns the size that a map has unless the operator chooses one. */
+/* Returns the default size of LMDB's memory map, which applies unless the operator sets a size. */
 uint64_t lmdb_map_default(void);
 
 /* Opens the LMDB environment in the directory `path`, which must exist unless `create` is true.
@@ -55,9 +55,9 @@ int lmdb_fd(MDB_env *env); /* Returns LMDB's descriptor of the data file. */
 uint64_t lmdb_map_bytes(MDB_env *env);
 uint32_t lmdb_page_bytes(MDB_env *env);
 
-/* Lets LMDB reuse the pages that finished readers still pin.  It clears the slots of dead
- * processes, and moves the event loop's read transaction to the last commit.  Call it only on the
- * writer thread.  Returns 0 or LMDB's error code. */
+/* Lets LMDB reuse pages that are pinned by readers that no longer need them.  Clears the reader
+ * slots of dead processes, and renews the event loop's read transaction at the last commit.  Call
+ * this only on the writer thread.  Returns 0 or LMDB's error code. */
 int lmdb_release_readers(MDB_env *env);
 
 static inline MDB_val val_of(struct slice slice)

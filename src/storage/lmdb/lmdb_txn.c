@@ -13,7 +13,7 @@
 
 #include <lmdb.h>
 
-/* Records the first failure and aborts the transaction. */
+/* If `code` is an LMDB error, stores it in `txn->code` and aborts the transaction. */
 static void check(struct lmdb_txn *txn, int code)
 {
     if (code == 0)
@@ -133,8 +133,8 @@ void lmdb_txn_fail(struct lmdb_txn *txn, int code)
     if (txn->code != 0 || code == 0)
         return;
     check(txn, code);
-    /* `check` may turn LMDB's EIO into ENOSPC.  This code comes from our caller, so keep it as it
-     * is. */
+    /* check() may have turned EIO into ENOSPC, which is meant for errors from LMDB.  This error
+     * comes from our caller, so store it unchanged. */
     txn->code = code;
 }
 

@@ -21,8 +21,8 @@
 struct lmdb_txn {
     MDB_txn *txn; /* This is NULL once the transaction has failed or ended. */
     int code;     /* The error code of the first call that failed, or 0 if none has. */
-    /* True once mdb_txn_commit has been called.  A `code` then comes from the commit, not from a
-     * change. */
+    /* True once mdb_txn_commit has been called.  If this is set, an error in `code` comes from the
+     * commit itself, and not from an earlier put or delete. */
     bool committing;
     /* The caller sets this if it adds rows in ascending order, so that table_put tries MDB_APPEND
      * for every table. */
@@ -32,7 +32,8 @@ struct lmdb_txn {
     MDB_cursor *cursors[LMDB_RESERVED_HANDLES + ENV_DBS_MAX];
     /* parts.c, which cuts large values into parts, keeps its state for one transaction here. */
     struct {
-        /* The id of the large value that this transaction last deleted from the history, or 0. */
+        /* The id of the last large value that this transaction has deleted from the history of old
+         * versions, or 0 if there is none. */
         uint64_t last_deleted;
         /* The bytes in use in the last leaf page of the database `parts`, or 0 if that is not
          * known. */
@@ -48,10 +49,10 @@ MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags
  * transaction has failed. */
 MDB_cursor *lmdb_txn_cursor(struct lmdb_txn *txn, MDB_dbi dbi);
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value);
-/* Stores `key` with a value of `size` bytes, and returns the value's buffer, which the caller must
- * fill before its next call.  Returns NULL if the transaction has failed.  Pass `last` if the key
- * is probably greater than all others.  LMDB then fills each page completely, instead of splitting
- * it in half. */
+/* Stores `key` with a value of `size` bytes, and returns the value's buffer.  The caller must fill
+ * the buffer before it uses `txn` again.  Returns NULL if the transaction has failed.  Set `last`
+ * if the key is probably greater than all others.  LMDB then fills each page completely, instead of
+ * splitting it in half. */
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                 bool last);
 /* Deletes `key`.  It is not an error if the key does not exist. */

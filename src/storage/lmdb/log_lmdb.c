@@ -46,23 +46,24 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* A transaction takes no further jobs once its entries reach this size.  That is far below the
- * 131,071 dirty pages at which LMDB would begin to write pages before the commit. */
+/* Once the log entries in an LMDB transaction reach this size, no further write jobs are added to
+ * it.  The size is far below the 131,071 dirty pages at which LMDB would begin to write pages
+ * before the commit. */
 enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
 
 struct bounds {
     raft_index compacted; /* The index of the last entry that was compacted away, or 0. */
-    /* The indexes of the stored entries.  An empty log has first == compacted + 1 and last ==
-     * compacted. */
+    /* The log numbers its LMDB values consecutively, so that it can detect a lost value.  This is
+     * the number for the next value. */
     raft_index first, last;
-    /* The log numbers its LMDB values consecutively, to notice lost ones.  This is the next
-     * number. */
+    /* The sequence number for the next LMDB value that the log writes.  The values are numbered
+     * consecutively, so that a lost one is noticed (log_row.h). */
     uint32_t next_row;
 };
 
 /* A request to defragment the log's file. */
 struct rewrite {
-    /* The request waits in the writer thread's queue through this field, like a job. */
+    /* Links the request into the writer thread's queue of jobs. */
     struct job_link link;
     bool pending;
     enum err err;
@@ -75,8 +76,8 @@ struct log_lmdb {
     struct log_store base;
     const struct data_directory *directory;
     char path[ENV_PATH_MAX];
-    /* The environment that the writer thread uses.  After a defragmentation it is the new file,
-     * while `reading` is still the old file until the next drain. */
+    /* The environment that the writer thread uses.  After a defragmentation, `env` is the new file,
+     * while the event loop still reads the old file through `reading` until its next log_drain. */
     MDB_env *env;
     MDB_dbi log, meta; /* These handles are valid in both `env` and `reading`. */
     struct rewrite rewrite;
@@ -89,8 +90,8 @@ struct log_lmdb {
     struct committer committer;
 
     struct bounds bounds; /* Only the writer thread uses `bounds` and `single_pages`. */
-    /* True if this transaction must cut its rows into single pages, because the file has too few
-     * adjacent free pages. */
+    /* True if the current transaction must split large rows into parts of at most one page, because
+     * the file has too few adjacent free pages. */
     bool single_pages;
 
     struct pinned_pages pinned;
@@ -114,8 +115,8 @@ static struct log_lmdb *self(struct log_store *store)
 #define COPY_FILE "copy.mdb"
 #define COPY_LOCK_FILE "copy.lock"
 
-/* The copy gets this much spare space, so that the log can still delete entries if the disk fills
- * up right afterwards. */
+/* The defragmented copy of the log gets this much spare space.  Deleting entries needs free pages,
+ * and must still work if the disk fills up right after the copy is made. */
 enum { SPARE_BYTES = DISK_RESERVE_BYTES / 8 };
 
 /* Removes a copy of the log that a failure or a crash has left behind.  Returns 0 or an errno. */
@@ -152,8 +153,8 @@ static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
     struct bulk_load load;
     const struct page_visitor visitor = { copy_database, copy_row, .arg = &load };
     int code = remove_copy(path);
-    /* Allocate the new lock file now.  After the rename, a lack of space for it would end the
-     * process. */
+    /* Allocate the copy's lock file now.  Once the copy has been renamed over the log, a lack of
+     * space for the lock file would be fatal. */
     if (code == 0)
         code = env_files_allocate_lock(path, COPY_LOCK_FILE);
     if (code != 0)
@@ -168,12 +169,12 @@ static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
     return err;
 }
 
-/* Replaces the log's files by a packed copy.  After OK, `env` still reads the old file, and must
- * not be written again.  After an error, nothing has changed.
+/* Replaces the log's files with a defragmented copy.  On success, `env` still reads the old file,
+ * and must not be written again.  On error, nothing has changed.
  *
- * The copy gets a new lock file, because the old environment stays open for a moment.  The data
- * file is renamed before the lock file, and LMDB opens them in the opposite order.  So a tool that
- * opens the log meanwhile never combines the new lock file with the old data. */
+ * The copy gets a new lock file, because the old environment stays open for a moment.  A tool that
+ * opens the log meanwhile must never combine the new lock file with the old data file.  LMDB opens
+ * the lock file first, so this function renames the data file first. */
 static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
                             enum shortage *shortage)
 {
@@ -276,13 +277,14 @@ static bool sets_aside(const struct job_link *link)
     return ((const struct log_job *)link)->set_aside.what != SET_ASIDE_NOTHING;
 }
 
-/* Copies the entries that `job` is about to erase to a separate folder, for the operator.  Returns
- * false if the disk has no space for the copy, so that the job must wait. */
+/* Before `job` erases entries that may exist nowhere else, copies them to a separate folder for the
+ * operator.  Returns false if the disk has no space for the copy.  The job must then wait. */
 static bool set_aside(struct log_lmdb *log, struct log_job *job)
 {
     char message[STORAGE_MESSAGE_MAX];
     enum err err = set_aside_entries(log->directory, log->env, log->log, &job->set_aside, message);
-    /* Once the copy is made, it must not be made again if the job itself has to wait for space. */
+    /* The job may still have to wait for space and run again.  Clear the request, so that the
+     * entries are not copied a second time. */
     if (err == OK)
         job->set_aside.what = SET_ASIDE_NOTHING;
     else if (err != ERR_NO_SPACE)
@@ -310,7 +312,8 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
     struct log_lmdb *log = group->log;
     log->bounds = group->before;
     log->single_pages = attempt >= ATTEMPT_SINGLE_PAGES;
-    /* The earlier attempts lacked space for the whole group, so write only its first job. */
+    /* If the earlier attempts have failed to fit the whole group of jobs, write only the first
+     * job. */
     bool alone = attempt >= ATTEMPT_ALL_SPACE;
     group->entries = group->bytes = 0;
     group->end = group->first;
@@ -323,9 +326,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
-    /* The file keeps some spare pages for emergencies, and returning 0 lets this transaction use
-     * them.  Jobs without entries may do that, so that a node with a full log can still vote and
-     * compact. */
+    /* Returning 0 lets this transaction use the spare pages that the file keeps for emergencies.  A
+     * transaction that appends no entries may use them, so that a node with a full log can still
+     * vote and compact. */
     return group->entries > 0 ? group->used : 0;
 }
 
@@ -433,8 +436,9 @@ static void close_cursor(struct log_lmdb *log)
     log->cursor = NULL;
 }
 
-/* The queue is in order.  So after a defragmentation, the event loop switches to the new file
- * before it sees any completed job that only the new file contains. */
+/* Delivers the finished jobs to the event loop, in order.  The order matters after a
+ * defragmentation: the loop switches to the rewritten file before it sees any job that was written
+ * only to that file. */
 static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 {
     struct log_lmdb *log = self(store);
@@ -483,8 +487,8 @@ static enum err read_rows(struct log_lmdb *log, struct log_joiner *joiner, raft_
     page_waits_begin();
     int code = log_joiner_read(joiner, log->cursor, first, &row);
     for (; code == 0; code = log_joiner_read(joiner, log->cursor, 0, &row)) {
-        /* The row does not hold the expected entry.  If that is the first one, it has been
-         * compacted.  A later one means a gap in the log. */
+        /* The row should contain the entry `index`.  If the first requested entry is missing, it
+         * has been compacted.  If a later entry is missing, the log has a gap. */
         if (row.first > index || row.last < index)
             return index == first ? ERR_NOT_FOUND : ERR_CORRUPT;
         while (row.first < index)
@@ -641,7 +645,8 @@ static void log_close(struct log_store *store)
     close_cursor(log);
     if (log->retired != NULL)
         lmdb_env_close(log->retired);
-    /* The log was defragmented, but the event loop has not switched to the new file yet. */
+    /* If `reading` differs from `env`, the log was defragmented, and the event loop still has the
+     * old file open. */
     if (log->reading != log->env)
         lmdb_env_close(log->reading);
     if (log->env != NULL)

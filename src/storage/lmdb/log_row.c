@@ -1,6 +1,6 @@
 /* log_row.c - packs log entries into LMDB rows, and unpacks them.  A row needs no checksum of its
- * own.  If a count or a size in it is damaged, the records that are cut from it do not match their
- * checksums. */
+ * own, because each entry has one.  If a count or a size in the row is damaged, the row is split at
+ * the wrong places, and the entries fail their checksums. */
 #include "log_row.h"
 
 #include "../lmdb_internals/page_access.h"
@@ -15,7 +15,8 @@
 
 enum { FIELD_SIZE = 4, HEADER_SIZE = 2 * FIELD_SIZE, INDEX_SIZE = 8 };
 
-/* A copy of a row of the log that was stored as several LMDB values, its parts. */
+/* A log row may be split over several LMDB values, called parts.  This struct holds a copy of such
+ * a row in one piece. */
 struct joined_row {
     struct joined_row *older;
     raft_index last;
@@ -90,8 +91,8 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
         return decode(last, 1, value, out) ? OK : ERR_CORRUPT;
 
     struct joined_row *row = joiner->rows;
-    /* This LMDB value is the first of several that form one row.  No later one is larger, so
-     * `parts` times its size is enough for the whole row. */
+    /* If this LMDB value is the first part of a row, allocate the whole row.  No later part is
+     * larger, so `parts` times this part's size is enough. */
     if (expected == 0) {
         if ((parts - 1) * value.size > HEADER_SIZE + FIELD_SIZE + RECORD_SIZE_MAX)
             return ERR_CORRUPT;
@@ -160,14 +161,14 @@ int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uin
 
 /* ---- Writing rows */
 
-/* Writes the bytes of one row of the log in order.  The row may be cut into several LMDB values,
- * its parts, so this starts a new part whenever the current one is full. */
+/* Writes the bytes of one log row in order.  A row may be split into several LMDB values, called
+ * parts.  The writer starts a new part whenever the current part is full. */
 struct row_writer {
     struct lmdb_txn *txn;
     MDB_dbi dbi;
     raft_index last;
-    /* The largest size of a part, and the bytes of the row for which no part has been started
-     * yet. */
+    /* `part_size` is the maximum size of a part.  `unreserved` counts the row's remaining bytes,
+     * beyond the parts started so far. */
     size_t part_size, unreserved;
     /* The next byte to write in the current part, which has `free_bytes` left. */
     unsigned char *at;
@@ -269,10 +270,10 @@ static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, r
     return false;
 }
 
-/* Replaces `row`, which was just read, by a row with only its entries `first` to `last`.  Those
- * must be at the row's beginning or its end.  The new row is stored in parts of one page, because a
- * full log may have no adjacent free pages.  Returns the `number` that the following row must
- * have. */
+/* Replaces `row`, which was just read, by a row with only its entries `first` to `last`.  The kept
+ * entries must be at the row's beginning or at its end.  The new row is split into parts that each
+ * fit into one page, because a full log may have no adjacent free pages.  Returns the part number
+ * (log_row.number) with which the following row must begin. */
 static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
                     raft_index last)
 {
@@ -286,7 +287,9 @@ static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_
     struct blob *kept = blob_copy(row.records);
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
-    /* The numbers must stay consecutive with the row's neighbour on the side that is kept. */
+    /* All parts in the log are numbered consecutively (log_row.h).  If the row keeps its end, its
+     * numbers must lead up to those of the next row.  Otherwise they must follow those of the
+     * previous row. */
     bool keeps_end = last == row.last;
     uint32_t next = row.number + (keeps_end ? row.parts : parts_left(&writer));
     delete_rows(txn, dbi, row.last, row.last);

@@ -1,18 +1,18 @@
 /* log_row.h - the rows of the LMDB database `log`.  A row holds consecutive log entries, and is
- * stored under the index of its last entry.  Its value is, with sizes in bytes:
+ * stored under the index of its last entry.  Its value has this layout, with sizes in bytes:
  *
- *       number (4)   count (4)   size (4), record   size (4), record   ...
+ *     number (4)   count (4)   size (4), record   size (4), record   ...
  *
- * LMDB rounds a large value up to whole pages, which must be adjacent.  Entries that share a row
- * waste less of those pages, and reach the disk in one write.  But a file that cannot grow may have
- * only scattered free pages.  So a row can also be cut into parts of one page each.  An uncut row
- * counts as one part.  The LMDB key of a part is, in big-endian:
+ * LMDB rounds a large value up to whole pages, which must be adjacent.  Packing several entries
+ * into one row wastes less space, and takes only one disk write.  But a file that cannot grow may
+ * have only scattered free pages.  So a row can also be cut into parts of one page each.  An uncut
+ * row counts as one part.  The LMDB key of a part has two big-endian fields:
  *
- *       index of the row's last entry (8)   65,535 minus the number of parts that follow (2)
+ *     index of the row's last entry (8)   65,535 minus the number of parts that follow (2)
  *
- * All parts in the log are numbered consecutively, modulo 2^32, and a row's `number` is that of its
- * first part.  So the first and the last row tell how many parts the database must have, and a lost
- * row is noticed without a scan. */
+ * All parts in the log are numbered consecutively, modulo 2^32.  A row's `number` field holds the
+ * number of its first part.  So the first and the last row tell how many parts the database must
+ * have, and a lost row is noticed without a scan. */
 #ifndef STORAGE_LMDB_LOG_ROW_H
 #define STORAGE_LMDB_LOG_ROW_H
 
@@ -26,8 +26,9 @@
 
 #include <lmdb.h>
 
-/* A full row takes exactly 16 pages of 4 KiB, including LMDB's page header.  This limit lets new
- * rows fit into the gaps that deleted rows leave.  Only a row with a single entry may be larger. */
+/* LOG_ROW_SIZE_MAX is chosen so that a full row takes exactly 16 pages of 4 KiB, including LMDB's
+ * page header.  With this limit, new rows fit into the gaps that deleted rows leave.  Only a row
+ * that holds a single log entry may be larger. */
 enum {
     LOG_ROW_SIZE_MAX = 64 * 1024 - LMDB_PAGE_HEADER_BYTES,
     LOG_KEY_SIZE = 10,
@@ -35,16 +36,19 @@ enum {
 };
 
 struct log_row {
-    /* A row is stored as one LMDB value, or cut into several, which are its `parts`.  All parts in
-     * the log are numbered consecutively, and `number` is that of this row's first part. */
+    /* A row is stored as one or more LMDB values, called parts, and `parts` is their count.  All
+     * parts in the log are numbered consecutively.  `number` is the number of this row's first
+     * part. */
     uint32_t number, parts;
-    /* The indexes of the entries that are left in `records`.  If none is left, first > last. */
+    /* The indexes of the first and the last entry that remain in `records`.  If no entry remains,
+     * `first` is greater than `last`. */
     raft_index first, last;
     struct slice records; /* The encoded entries, each preceded by its size in 4 bytes. */
 };
 
-/* Encodes an LMDB key of the log in `out`, and returns it.  To find the row that holds the entry
- * `index`, search for the first key at or after the one with `part` 0. */
+/* Encodes in `out` the LMDB key for a part of the row whose last entry is `index`, and returns the
+ * key.  To find the row that holds any entry `index`, search for the first key at or after
+ * log_key(index, 0). */
 struct slice log_key(raft_index index, unsigned part, unsigned char out[LOG_KEY_SIZE]);
 /* Returns the entry index in an LMDB key of the log, or 0 if the key has the wrong size. */
 raft_index log_key_index(struct slice key);
@@ -65,27 +69,28 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
  * after the cursor's position.  Returns 0 or LMDB's error code. */
 int log_joiner_read(struct log_joiner *joiner, MDB_cursor *cursor, raft_index index,
                     struct log_row *out);
-/* Frees the copied rows, which invalidates their records.  The joiner can then be used again. */
+/* Frees the rows that the joiner has copied, so the records in those rows become invalid.  The
+ * joiner can then be used again. */
 void log_joiner_clear(struct log_joiner *joiner);
 
 /* Removes the first record from `row`, which must not be empty, and returns that record. */
 struct slice log_row_take(struct log_row *row);
 
-/* Appends the job's entries to the log.  The log numbers its LMDB values consecutively, to notice
- * lost ones: *number is the next such number, and is advanced.  With `single_pages`, rows are cut
- * into LMDB values of at most one page. */
+/* Appends the job's entries to the log.  The log numbers its LMDB values consecutively, so that it
+ * can detect a lost value.  *number is the number for the next value, and this function advances
+ * it.  If `single_pages` is true, rows are cut into LMDB values of at most one page. */
 void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const struct log_job *job,
                      bool single_pages);
-/* Deletes the entries from the beginning of the log up to the index `last`.  It reads a row's
- * contents only if some of the row's entries remain. */
+/* Deletes the entries from the beginning of the log up to the index `last`.  An LMDB row can hold
+ * several entries.  Rows that are deleted entirely are not read. */
 void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
-/* Deletes the entries from `first` to `last`, which must be the log's last entry.  Returns the
- * `number` that the next log_rows_append needs. */
+/* Deletes the entries from `first` to `last`.  `last` must be the log's last index.  Returns the
+ * sequence number to pass as `*number` to the next log_rows_append. */
 uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last);
 
-/* Finds the indexes of the log's first and last entry, and the `number` that the next
- * log_rows_append needs.  Returns 0 or LMDB's error code: MDB_NOTFOUND if the log is empty, and
- * MDB_CORRUPTED if a row is missing. */
+/* Finds the indexes of the log's first and last entry.  Sets *next_number to the sequence number
+ * for the next LMDB value, which log_rows_append needs.  Returns 0 or LMDB's error code:
+ * MDB_NOTFOUND if the log is empty, and MDB_CORRUPTED if a row is missing. */
 int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uint32_t *next_number);
 
 #endif

@@ -1,23 +1,26 @@
-/* long_keys.c - stores a long key as a path of segments.  That keeps all keys in bytewise order,
- * however many of them share a prefix.
+/* long_keys.c - stores a key that is too long for LMDB as a path of segments.  That keeps all keys
+ * in bytewise order, however many of them share a prefix.
  *
  * With segments of 4 bytes instead of 448, the keys "abcd", "abcdef" and "abcdefghi" would be:
  *
+ *       database     LMDB key          LMDB value                         kind of row
  *       the table    abcd           -> value
- *                    abcd +         -> A = SHA-256(table, "abcd")      a link
- *       long_keys    A ef           -> table, "abcdef", value          a leaf
- *                    A efgh +       -> B = SHA-256(A, "efgh")          a link
- *                    B i            -> table, "abcdefghi", value       a leaf
+ *                    abcd +         -> A = SHA-256(table, "abcd")         a link
+ *       long_keys    A ef           -> table, "abcdef", value             a leaf
+ *                    A efgh +       -> B = SHA-256(A, "efgh")             a link
+ *                    B i            -> table, "abcdefghi", value          a leaf
  *
- * In this file, "link" and "leaf" mean these two kinds of rows, and not LMDB's pages.  A link's key
- * is one byte longer than any segment.  So it sorts directly after its own segment, where the keys
- * that continue that segment belong.  A cursor follows the links.  A get computes the ids itself,
- * and reads only the leaf.  A leaf repeats the whole key, so that readers get the key in one piece
- * without a copy.  A link exists exactly as long as it has children.
+ * In this file, "link" and "leaf" mean these two kinds of rows, and not LMDB's pages.  A link holds
+ * an id (A, B), with which the LMDB keys of its children begin.  It exists only while it has
+ * children.  A link's key is its segment plus a marker byte (+).  So it sorts directly after that
+ * segment, where the keys that continue the segment belong.
  *
- * This file also handles values that are too large to share a page, with keys of any length.  Such
- * a row holds only the id of a record in the database `parts` (parts.h).  That record has the
- * format of a leaf, so it can be verified by itself. */
+ * A cursor follows the links.  A get computes the ids itself, and reads only the leaf.  A leaf
+ * repeats the whole key, so that readers get the key in one piece without a copy.
+ *
+ * This file also handles values that are too large to share a page, whatever the length of the key.
+ * The key's row then holds only the id of a record in the database `parts` (parts.h).  That record
+ * has the format of a leaf, so it can be verified by itself. */
 #include "long_keys.h"
 
 #include "../lmdb_internals/page_access.h"
@@ -44,9 +47,10 @@ _Static_assert(STATE_KEY_MAX <= UINT16_MAX && STATE_TABLES <= UINT8_MAX, "a leaf
 
 /* ---- Encoding and decoding rows */
 
-/* A long key is stored as one LMDB row for each segment of KEY_SEGMENT_SIZE bytes.  This function
- * hashes `segment` into the id with which the LMDB key of the next segment begins.  `parent` is the
- * id that `segment` itself begins with or, for a key's first segment, the number of the table. */
+/* A long key is split into segments of KEY_SEGMENT_SIZE bytes, each with its own LMDB row.  The
+ * LMDB key of each row after the first begins with an id that is derived from the previous segment.
+ * This function computes that id by hashing `parent` and `segment`.  `parent` is the id in the row
+ * of `segment` itself or, for a key's first segment, the number of the table. */
 static void derive_id(struct slice parent, const void *segment, unsigned char id[ID_SIZE])
 {
     SHA256_CTX context;
@@ -72,11 +76,12 @@ static struct slice row_key(const void *id, struct slice key, size_t depth,
     return slice_of(out, id_size + size);
 }
 
-/* The ids that are needed to find the LMDB row of each segment of one long key. */
+/* A long key is split into segments, each with its own LMDB row.  This struct holds the ids that
+ * are needed to find those rows. */
 struct path {
     struct slice key;
     size_t leaf; /* The number of the key's last segment, whose row holds the value. */
-    /* ids[d] is the id with which the LMDB key of segment d begins.  ids[0] is unused. */
+    /* ids[d] is the id that prefixes the LMDB key of segment d.  ids[0] is unused. */
     unsigned char ids[KEY_SEGMENTS_MAX][ID_SIZE];
     unsigned char buf[ROW_KEY_MAX];
 };
@@ -93,7 +98,8 @@ static void path_init(struct path *path, enum state_table table, struct slice ke
     }
 }
 
-/* Returns the LMDB key for segment number `depth`.  The result is valid until the next call. */
+/* Returns the LMDB key of segment number `depth` of the long key in `path`.  The result is valid
+ * until the next call. */
 static struct slice path_row(struct path *path, size_t depth)
 {
     return row_key(path->ids[depth], path->key, depth, path->buf);
@@ -211,8 +217,8 @@ static bool delete_parts(struct lmdb_txn *txn, const MDB_dbi *dbis, struct slice
     return true;
 }
 
-/* Stores the change's value under the LMDB key `row`.  A value that is too large goes to the
- * database `parts`, and the row gets only its id. */
+/* Stores the change's value under the LMDB key `row`.  If the value is too large for one row, it is
+ * stored in the database `parts`, and `row` holds only an id that refers to it. */
 static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, struct slice row,
                     const struct state_change *change)
 {
@@ -247,10 +253,11 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     }
 }
 
-/* Called after the record `deleted` was removed from the database `parts`.  New records go to the
- * end of that database, so the gaps in its pages are never filled, and deleting every second record
- * would free no page.  So this function moves the few records between two nearby gaps to the end,
- * which lets LMDB free their pages. */
+/* Call after the record `deleted` was removed from the database `parts`.  New records always go to
+ * the end of that database, so the gaps that deletes leave in its pages are never filled.  Deleting
+ * every second record, for example, would free no page.  So if only a few records lie between the
+ * new gap and another one, this function moves them to the end, which lets LMDB free their
+ * pages. */
 static void close_gap(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned char *deleted)
 {
     unsigned char ids[PARTS_STRANDED_MAX][PARTS_ID_SIZE];
@@ -389,16 +396,17 @@ static void move_to(struct table_cursor *cursor, struct position *at, struct sli
         move(cursor, at, MDB_PREV);
 }
 
-/* Long keys are stored as a tree with one level for each segment.  This returns true if the move
- * that gave `at` has gone past the children of the cursor's current parent. */
+/* Returns true if `at`, the position after a cursor move, is no longer among the children of the
+ * cursor's current parent.  (Long keys are cut into segments, and stored as a tree with one level
+ * per segment.) */
 static bool has_left_level(const struct table_cursor *cursor, const struct position *at)
 {
     return at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)));
 }
 
-/* Long keys are stored as a tree with one level for each segment.  `at` is on an inner row of that
- * tree, and this function makes that row the cursor's parent.  The caller must then move to one of
- * its children. */
+/* Descends one level in the tree of long keys, which has one level for each segment of a key.  `at`
+ * must be on an inner row of the tree (a link), which becomes the cursor's parent.  The caller must
+ * then move the cursor to one of that row's children. */
 static int enter_link(struct table_cursor *cursor, const struct position *at)
 {
     if (cursor->depth == KEY_SEGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
@@ -413,8 +421,8 @@ static int enter_link(struct table_cursor *cursor, const struct position *at)
                            &cursor->long_keys);
 }
 
-/* `at` is on an inner row of the tree in which long keys are stored.  This function moves down to
- * that row's first child, or with `backward` to its last child. */
+/* Long keys are stored as a tree of key segments, and `at` must be on an inner row of that tree.
+ * Moves `at` down to the row's first child, or with `backward` to its last child. */
 static void descend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     unsigned char bound[ROW_KEY_MAX];
@@ -428,8 +436,9 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
         at->code = MDB_CORRUPTED;
 }
 
-/* The cursor has gone past the children of a row in the tree of long keys.  This function goes up
- * one level, to the row after that parent, or with `backward` to the row before it. */
+/* Moves the cursor up one level in the tree of long keys, after it has passed the last child of a
+ * row.  The cursor lands on the row after that parent row, or with `backward` on the row before
+ * it. */
 static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     cursor->depth--;
@@ -445,9 +454,9 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
         at->code = MDB_CORRUPTED;
 }
 
-/* Returns true if the key in `row` is the long key at which the cursor has arrived, segment by
- * segment.  `row` was found through an id.  A damaged id could lead to the row of another key, and
- * that row would still match its own checksum. */
+/* Returns true if the key stored in `row` consists of the segments that the cursor has followed.
+ * The row's checksum is not enough: the row was found through an id, and a damaged id could lead to
+ * an intact row of another key. */
 static bool is_at(const struct table_cursor *cursor, const struct table_row *row)
 {
     for (size_t depth = 0; depth <= cursor->depth; depth++) {
@@ -462,8 +471,8 @@ static bool is_at(const struct table_cursor *cursor, const struct table_row *row
     return true;
 }
 
-/* The cursor is on the last segment of a long key.  This function decodes that LMDB row, and sets
- * the cursor's `key` to the whole key, and `stored` to its value with the checksum. */
+/* Call when the cursor is on the last segment of a long key.  Decodes that LMDB row.  Sets
+ * cursor->key to the whole key, and cursor->stored to the key's value with its checksum. */
 static int open_leaf(struct table_cursor *cursor)
 {
     struct table_row row;
@@ -480,9 +489,9 @@ static int open_leaf(struct table_cursor *cursor)
     return 0;
 }
 
-/* Long keys are stored as a tree with one level for each segment, in which only the leaves hold
- * values.  This function continues from `at` to the nearest row with a value: up while a level has
- * no more rows, and then down through the inner rows. */
+/* Long keys are split into segments and stored as a tree, with one level per segment.  Only the
+ * leaves hold values.  This function moves from `at` to the nearest row with a value.  It first
+ * goes up while a level has no more rows, and then down through the inner rows. */
 static int settle(struct table_cursor *cursor, struct position *at, bool backward)
 {
     while (cursor->depth > 0 && has_left_level(cursor, at))
@@ -503,8 +512,8 @@ int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backwa
     cursor->depth = 0;
     if (key.size == 0)
         move(cursor, &at, backward ? MDB_LAST : MDB_FIRST);
-    /* A long key has one row for each of its segments.  Follow those rows for as many segments of
-     * `key` as have one. */
+    /* A long key is split into segments, and each segment has its own row.  Descend through the
+     * segments of `key` for as long as a matching row exists. */
     while (key.size > 0 && at.code == 0) {
         struct slice row = row_key(parent_id(cursor), key, cursor->depth, buf);
         move_to(cursor, &at, row, backward);
@@ -572,9 +581,10 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
     return true;
 }
 
-/* Decodes a large value that was just read from the database `parts`.  Exactly one row must point
- * to that value.  So subtract from `balance` the checksum that this row must have.  When the scan
- * visits the row, it adds the same amount. */
+/* Decodes a large value that was just read from the database `parts`, and helps to verify that
+ * exactly one row refers to that value.  It computes the checksum that the referring row must have,
+ * and subtracts it from `balance`.  The scan adds the same checksum when it visits that row, so the
+ * two cancel out in an intact file. */
 static bool check_record(struct long_keys_check *check, struct table_row *out)
 {
     struct path path;

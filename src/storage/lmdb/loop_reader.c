@@ -1,8 +1,8 @@
 /* loop_reader.c - rotates three read transactions between the writer thread and the event loop.
  *
- * One transaction reads the latest commit.  The event loop may still be using an older one.  So the
- * writer always has a third that it can renew after the next commit.  The mutex is never held
- * during a call to LMDB, so the event loop cannot block on the disk through it. */
+ * One transaction reads the latest commit, and the event loop may still be using a second, older
+ * one.  That always leaves a third, which the writer can renew after the next commit.  The mutex is
+ * never held during a call to LMDB, so waiting for the mutex never means waiting for the disk. */
 #include "loop_reader.h"
 
 #include <holdfast/blob.h>
@@ -18,14 +18,15 @@ struct loop_reader {
     /* The thread that began the transactions.  LMDB records it in their slots of the reader
      * table. */
     pthread_t creator;
-    /* True for each transaction that has not been reset.  Only the writer thread uses this
-     * field. */
+    /* active[i] is true while txns[i] is open for reading, and false after mdb_txn_reset.  Only the
+     * writer thread uses this field. */
     bool active[TXNS];
     /* The number of nested calls of loop_reader_begin.  Only the event loop uses this field. */
     unsigned depth;
 
     pthread_mutex_t mutex;
-    MDB_txn *latest; /* The transaction that reads the last commit.  The writer thread sets it. */
+    /* The read transaction on the latest commit.  The writer thread sets this field. */
+    MDB_txn *latest;
     /* The transaction that the event loop is reading now, or NULL.  The event loop sets it. */
     MDB_txn *borrowed;
 };
@@ -79,8 +80,9 @@ void loop_reader_end(MDB_env *env)
     }
 }
 
-/* Makes `txn` the latest transaction, and resets those that the event loop can no longer use.
- * Returns the index of a transaction that is reset. */
+/* Makes `txn` the read transaction that the event loop will borrow next.  Resets all other
+ * transactions in `reader->txns`, except one that the loop has currently borrowed.  Returns the
+ * index of a reset transaction, which is free for reuse. */
 static unsigned publish(struct loop_reader *reader, MDB_txn *txn)
 {
     unsigned spare = 0;
@@ -91,8 +93,8 @@ static unsigned publish(struct loop_reader *reader, MDB_txn *txn)
     for (unsigned i = 0; i < TXNS; i++) {
         if (reader->txns[i] == txn || reader->txns[i] == borrowed)
             continue;
-        /* A reset writes to lock.mdb.  Skip needless ones, so that an idle node writes nothing to
-         * the disk. */
+        /* mdb_txn_reset writes to lock.mdb.  Skip the transactions that are already reset, so that
+         * an idle node writes nothing to the disk. */
         if (reader->active[i])
             mdb_txn_reset(reader->txns[i]);
         reader->active[i] = false;

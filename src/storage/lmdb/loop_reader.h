@@ -1,10 +1,11 @@
-/* loop_reader.h - gives the event loop read transactions that the writer thread begins and ends for
- * it.
+/* loop_reader.h - provides the event loop with LMDB read transactions, which the writer thread
+ * begins and ends on its behalf.
  *
- * To begin or end a read, LMDB writes to its reader table, which is a mapped file.  That write
- * blocks while the file system is frozen, or while a hung disk is writing the page.  The event loop
- * must not block.  So the writer thread begins a read after each commit, and the event loop only
- * borrows it.  Keeping that read open costs no space, because it is always of the latest commit. */
+ * To begin or end a read transaction, LMDB writes to its reader table, which is a mapped file.
+ * That write blocks while the file system is frozen, or while a hung disk is writing the page.  The
+ * event loop must not block.  So the writer thread begins a read transaction after each commit, and
+ * the event loop only borrows it.  Keeping the transaction open holds back no free pages, because
+ * it always reads the latest commit. */
 #ifndef STORAGE_LMDB_LOOP_READER_H
 #define STORAGE_LMDB_LOOP_READER_H
 
@@ -29,12 +30,13 @@ void loop_reader_end(MDB_env *env);
  * nothing unless loop_reader_attach was called for `env`. */
 int loop_reader_refresh(MDB_env *env);
 
-/* Returns true if a slot of this process in LMDB's reader table, which names `thread`, belongs to
- * one of the event loop's transactions. */
+/* Returns true if a slot in LMDB's reader table belongs to one of the event loop's transactions.
+ * `thread` is the thread id recorded in the slot.  The slot must belong to this process. */
 bool loop_reader_owns(MDB_env *env, size_t thread);
-/* Returns the read transaction of the last commit to the writer thread, which may use it until its
- * next loop_reader_refresh.  The event loop may be using the transaction at the same time.  So use
- * it only for cursors on LMDB's free list, which change nothing in the transaction. */
+/* Returns the read transaction that sees the last commit.  Call this only on the writer thread, and
+ * use the transaction only until the next loop_reader_refresh.  The event loop may be using the
+ * same transaction concurrently.  So open only cursors on LMDB's free list, which change nothing in
+ * the transaction. */
 MDB_txn *loop_reader_latest(MDB_env *env);
 
 #endif

@@ -1,8 +1,9 @@
 /* meta_read.c - reads and verifies the rows of a `meta` table.
  *
- * A row's checksum covers its key, so reading a row detects that it was changed or swapped.  But if
- * a row's key is damaged, a lookup simply finds no row, and many rows are optional.  So each start
- * verifies all rows, and checks that there are as many as LMDB has counted. */
+ * Each row has a checksum that also covers its key, so a read detects a value that was changed or
+ * that belongs to another key.  But if the key itself is damaged, a lookup finds nothing, which
+ * looks normal because many rows are optional.  So at startup the node verifies every row, and
+ * compares the number of rows with LMDB's count. */
 #include "meta_read.h"
 
 #include "../format_version.h"
@@ -64,8 +65,8 @@ static void note_damaged(struct meta_scan *scan, struct slice key)
 }
 
 /* Verifies each row of `meta`, and counts the results in *scan.  Returns false if a row is missing
- * or out of order.  With `has_parts`, it accepts a row whose large value is stored in the database
- * `parts`: such a value is verified when it is read. */
+ * or out of order.  If `has_parts` is set, a row may refer to a large value in the database
+ * `parts`.  Such a row is accepted here, and its value is verified when it is read. */
 static bool scan_rows(MDB_txn *txn, MDB_dbi meta, bool has_parts, struct meta_scan *scan)
 {
     MDB_cursor *cursor;
@@ -94,7 +95,8 @@ enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *messa
     char found[META_TEXT_MAX] = "";
     const char *path = lmdb_path(mdb_txn_env(txn));
     struct meta_scan scan = { 0 };
-    /* A file in another format is not damaged.  The caller refuses it, and names the format. */
+    /* A file in another format is not damaged, so return OK.  The caller then refuses the file with
+     * a message that names its format. */
     if (meta_get_row(txn, meta, "format", found) == OK && found[0] != '\0' &&
         !format_is_readable(format, found))
         return OK;
@@ -150,8 +152,8 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
         err = verify_with_advice(txn, meta, name, message);
     for (size_t i = 0; err == OK && i < n; i++) {
         enum err ignored = meta_get_row(txn, meta, rows[i].key, rows[i].text);
-        /* The row is absent, or the file has another format.  The row keeps the caller's default
-         * text. */
+        /* An error means that the row is absent, or that the file has another format.  In both
+         * cases rows[i].text keeps the caller's default. */
         (void)ignored;
     }
     if (txn != NULL)

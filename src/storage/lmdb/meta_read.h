@@ -14,16 +14,19 @@
 MUST_CHECK enum err meta_get_row(MDB_txn *txn, MDB_dbi meta, const char *key,
                                  char out[META_TEXT_MAX]);
 
-/* Verifies all rows of `meta`.  After that, a row that cannot be found was never written.  Returns
- * ERR_CORRUPT with a `message` that names a damaged row.  `format` is LOG_FORMAT or STATE_FORMAT.
- * A file of another format or program passes, so that the caller can refuse it with a better
- * message. */
+/* Verifies the checksums of all rows of `meta`, and that no row is missing.  After a successful
+ * check, a row that cannot be found was therefore never written.  `format` is LOG_FORMAT or
+ * STATE_FORMAT.
+ *
+ * Returns ERR_CORRUPT if a row is damaged, and names the row in `message`.  Returns OK for a file
+ * that has another format or belongs to another program, so that the caller can refuse it with a
+ * better message. */
 MUST_CHECK enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *message);
 
-/* Opens the environment `<path>/<name>`, which this process must not have open, and verifies its
- * `meta`.  Then reads the text of each of the `n` rows whose keys the caller has set.  An absent
- * row keeps the text that it had.  Returns ERR_FOREIGN for a valid LMDB environment without
- * `meta`. */
+/* Opens the LMDB environment `<path>/<name>`, verifies its `meta` table, and reads `n` rows from
+ * that table.  This process must not have the environment open already.  The caller sets the key of
+ * each element of `rows`, and the function fills in the text, or leaves it unchanged if the row is
+ * absent.  Returns ERR_FOREIGN if the environment is valid but has no `meta` table. */
 MUST_CHECK enum err meta_read(const char *path, const char *name, struct meta_put *rows, size_t n,
                               char *message);
 /* Returns ERR_FOREIGN, with a `message` that says that the LMDB environment `path` belongs to

@@ -1,9 +1,10 @@
 /* page_waits.c - detects page faults that waited for the disk, with few system calls.
  *
- * The module reads the clock whenever a scan reaches another page.  Only after a long gap does it
- * ask the kernel whether this thread has read from the disk.  If the thread has not, it was merely
- * preempted, and the gap does not count.  Waiting for a page that was requested ahead is not a
- * major fault, so the check also includes the blocks that the thread has read. */
+ * The module reads the clock whenever a scan reaches another page.  Only if much time has passed
+ * since the previous page does it ask the kernel whether this thread has read from the disk.  If
+ * the thread has not, it was merely preempted, and the time does not count.  The check looks at the
+ * thread's block reads as well as its major faults, because waiting for a page that is being read
+ * ahead causes no major fault. */
 #include "page_waits.h"
 
 #include <holdfast/clock.h>
@@ -11,11 +12,13 @@
 
 #include <sys/resource.h>
 
-/* No disk reads a page faster than this, so a shorter gap is not worth a system call. */
+/* Reading a page from disk takes at least this long.  If a scan reaches its next page sooner, it
+ * has not waited for the disk, and no system call is needed to check. */
 enum { GAP_US_MIN = 50 };
 
-/* The log store and the state store share this state, because the kernel counts disk reads for the
- * whole thread. */
+/* The page that this thread visited last, the time of that visit, and the thread's count of disk
+ * reads.  The log store and the state store share this variable, because the kernel counts disk
+ * reads per thread. */
 static _Thread_local struct {
     uintptr_t page;
     uint64_t at_us;

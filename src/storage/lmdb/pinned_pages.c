@@ -1,6 +1,6 @@
 /* pinned_pages.c - finds the oldest read transaction in LMDB's reader table, and counts the pages
- * that have been freed since it began.  LMDB's free list has one row for each commit, so those
- * pages are the ones in the rows from that transaction on. */
+ * that have been freed since it began.  LMDB's free list has one row per commit, keyed by
+ * transaction id, so the count covers the rows from the reader's id on. */
 #include "pinned_pages.h"
 
 #include "../lmdb_internals/page_access.h"
@@ -16,10 +16,10 @@
 
 /* The state of a search for the oldest read transaction. */
 struct readers {
-    /* If this is not NULL, the event loop's own reads of this environment are ignored. */
+    /* If `env` is not NULL, the search ignores the event loop's own read transactions on `env`. */
     MDB_env *env;
     size_t oldest; /* The id of the oldest transaction found so far; 0 if none was found. */
-    /* The id that the process of that transaction has in the reader table. */
+    /* The reader table's id for the process that holds the transaction `oldest`. */
     long oldest_id;
 };
 
@@ -43,9 +43,9 @@ size_t pinned_pages_oldest_read(MDB_env *env)
     return readers.oldest;
 }
 
-/* Sets `out->pinned_by` to the pid of the process that has `id` in the reader table.  A process in
- * another container has no pid here, so the alarm could not name it.  Therefore a warning is logged
- * early, when such a process pins half of the unused space. */
+/* Sets `out->pinned_by` to the pid of the process that has `id` in LMDB's reader table.  A process
+ * in another container has no pid here, so the low-space alarm could not name it later.  This
+ * function therefore logs a warning as soon as such a process pins half of the unused space. */
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
@@ -68,8 +68,8 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out)
 {
-    /* The event loop's own read ends within this iteration, so it does not count as pinning
-     * pages. */
+    /* Setting `env` makes the search ignore the event loop's own read transaction.  That read ends
+     * within this loop iteration, so it does not count as pinning pages. */
     struct readers readers = { .env = env };
     reader_table_visit(env, note_reader, &readers);
     if (readers.oldest != pinned->oldest) {
@@ -81,8 +81,9 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
                      lmdb_path(env));
         pinned->logged = false;
     }
-    /* LMDB cannot change the free list's rows for pinned pages.  So only the rows that were added
-     * since the last call need to be counted. */
+    /* Count the freed pages that the oldest reader keeps from being reused.  LMDB cannot change
+     * their rows in its free list while that reader lasts, so only the rows that were added since
+     * the last call need to be counted. */
     if (readers.oldest != 0) {
         pinned->pages += lmdb_count_freed(loop_reader_begin(env), &pinned->counted);
         loop_reader_end(env);

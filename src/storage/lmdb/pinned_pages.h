@@ -14,13 +14,15 @@
 /* What pinned_pages_measure remembers between calls.  Zero it for each newly opened file. */
 struct pinned_pages {
     size_t oldest; /* The id of the oldest open read transaction; 0 if there is none. */
-    /* The id of the last write transaction whose freed pages are included in `pages`. */
+    /* `pages` counts the freed pages that the oldest reader keeps from being reused.  `counted` is
+     * the id of the last write transaction included in that count. */
     size_t counted;
     uint64_t pages;
-    /* The last other process that pinned pages: its id in the reader table, and its pid.  The pid
-     * is 0 if the process runs in another container. */
+    /* The last other process whose read transaction kept free pages from being reused.
+     * `pinning_id` is its id in LMDB's reader table.  `pinning_pid` is 0 if the process runs in
+     * another container. */
     long pinning_id, pinning_pid;
-    bool logged; /* True after the warning about a reader in another container. */
+    bool logged; /* True once we have warned that a reader in another container is pinning pages. */
 };
 
 /* Sets `pinned_bytes` and `pinned_by` in *out, whose other fields must be filled in already.

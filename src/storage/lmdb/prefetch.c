@@ -41,8 +41,8 @@ static void read_pages(void *arg, struct job_list *jobs, struct job_list *done)
     {
         char byte;
         request = (struct request *)link;
-        /* Reading one byte waits for the page.  Errors are ignored: the event loop gets them when
-         * it reads the page itself. */
+        /* This one-byte read blocks until the page is in the page cache.  Errors are ignored,
+         * because the event loop will get them when it reads the page itself. */
         (void)!pread(request->fd, &byte, 1, request->offset);
         state_env_unref(request->env);
     }
@@ -71,9 +71,10 @@ static bool request_page(struct prefetcher *prefetcher, struct state_env *env, u
     return true;
 }
 
-/* Requests the uncached pages of the large value that has `id` in the database `parts`, and returns
- * true if there are any.  LMDB finds a part's address without touching its page.  But only the
- * first leaf page is checked beforehand, so this function may wait if the value continues in
+/* Prefetches the uncached pages of the large value that is stored under `id` in the database
+ * `parts`.  Returns true if there are such pages.  LMDB finds the address of a part without
+ * touching the part's own page, but it must read the leaf page that points there.  We check only
+ * that the first leaf is cached, so this function may block on the disk if the value continues in
  * another leaf. */
 static bool request_parts(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                           struct slice id)
@@ -94,7 +95,8 @@ static bool request_parts(struct prefetcher *prefetcher, struct state_env *env, 
     return requested;
 }
 
-/* A key longer than KEY_SEGMENT_SIZE is stored in another database, so it is not prefetched. */
+/* Keys longer than KEY_SEGMENT_SIZE are not prefetched, because their rows are in a separate LMDB
+ * database (long_keys.c). */
 bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                   enum state_table table, struct slice key)
 {

@@ -12,21 +12,22 @@
 
 #include <lmdb.h>
 
-/* The event loop's prefetcher has `store` and `wake` set.  Any other thread passes a zeroed struct,
- * and prefetch_row then calls posix_fadvise directly. */
+/* Loads pages of the state into the page cache before they are read.  The event loop's prefetcher
+ * has `store` and `wake` set, and loads the pages on a helper thread.  Other threads use a zeroed
+ * struct, for which prefetch_row calls posix_fadvise directly. */
 struct prefetcher {
-    /* The requested and the loaded pages are counted in this store's `pages_requested` and
-     * `pages_fetched`. */
+    /* The store whose counters `pages_requested` and `pages_fetched` this prefetcher updates. */
     struct state_store *store;
     struct storage_options wake;
     struct writer *thread; /* The thread is started by the first request. */
 };
 
-/* Requests the next pages that a get of `key` would have to wait for.  Returns false if it finds no
- * such page, so that the get can go ahead. */
+/* Asks the prefetch thread to load the next pages that a get of `key` needs and that are not in the
+ * page cache.  Returns false if it finds no such page, so that the get can go ahead. */
 bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                   enum state_table table, struct slice key);
-/* Increases the store's `pages_fetched` by the number of pages loaded since the last call. */
+/* Adds the number of pages that were loaded in the background since the last call to the store's
+ * counter `pages_fetched`. */
 void prefetch_drain(struct prefetcher *prefetcher);
 void prefetch_close(struct prefetcher *prefetcher);
 

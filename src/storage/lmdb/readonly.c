@@ -35,8 +35,8 @@ struct readonly {
     char path[ENV_PATH_MAX];
     MDB_env *env;
     MDB_txn *txn; /* This is NULL except between readonly_begin and readonly_end. */
-    /* The number of databases that each read opens.  Until the file's format is known, that is only
-     * `meta`. */
+    /* The number of databases that each read transaction opens.  It is 1, for `meta` alone, until
+     * the file's format has been checked. */
     size_t n;
     MDB_dbi dbis[STATE_DATABASES];
     struct state_env view_env;
@@ -44,11 +44,13 @@ struct readonly {
     struct state_store *view;
 };
 
-/* The map covers the file, plus this much for a running node to append.  The node's own map size
- * might not fit into this process's address space. */
+/* The memory map covers the file plus this many bytes, in case a running node extends the file.  We
+ * do not use the node's own map size, because it might not fit into this process's address
+ * space. */
 enum { GROWTH_BYTES = 64 * 1024 * 1024 };
 
-/* The order of these names is that of `entries` in struct readonly_stats. */
+/* The databases in the log's file, in the same order as the array `entries` in struct
+ * readonly_stats. */
 static const char *const log_databases[] = { "meta", "log" };
 
 /* ---- Opening and closing */
@@ -77,8 +79,9 @@ enum err readonly_verify_meta(struct readonly *readonly, char *message)
     return meta_verify(readonly->txn, readonly->dbis[TABLE_META], known_format(readonly), message);
 }
 
-/* Refuses a file of another program or format.  A file whose `meta` table is damaged passes,
- * because its format is unknown and the tools should still show its contents. */
+/* Refuses a file that belongs to another program or has another format.  A file with a damaged
+ * `meta` table is accepted: its format cannot be determined, and the tools should still show its
+ * contents. */
 static enum err check_format(struct readonly *readonly, char *message)
 {
     char format[META_TEXT_MAX], version[META_TEXT_MAX];
@@ -263,8 +266,8 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
     raft_index last = log_key_index(slice_of_val(key));
     struct readonly_entry entry = { last, slice_of_val(value), ERR_CORRUPT, { 0 } };
     struct log_row row;
-    /* A row of the log may span several LMDB values.  Skip the rest of a malformed row, which has
-     * been reported already. */
+    /* A row of the log may span several LMDB values.  After a malformed row has been reported
+     * below, `visit->first` lies beyond it, so this check skips the row's remaining values. */
     if (last != 0 && last < visit->first)
         return true;
     if (visit->joiner.missing == 0)
@@ -363,7 +366,8 @@ enum err readonly_check_pages(struct readonly *readonly)
 
 enum err readonly_verify(struct readonly *readonly, struct verifier *verifier)
 {
-    /* The open read keeps a running node from reusing the pages while they are verified. */
+    /* The open read transaction keeps a running node from reusing the pages while they are
+     * verified. */
     enum err err = readonly_begin(readonly);
     if (err == OK)
         err = verify_pages(verifier, lmdb_fd(readonly->env));

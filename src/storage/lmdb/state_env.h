@@ -34,7 +34,7 @@ void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB
  * lacks the row `cluster`, as after a recovery, this function stores `cluster` there. */
 MUST_CHECK enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
                                    struct state_env **out, char *message);
-struct state_env *state_env_ref(struct state_env *env); /* Adds a reference, and returns `env`. */
+struct state_env *state_env_ref(struct state_env *env);
 void state_env_unref(struct state_env *env); /* Releases a reference.  `env` may be NULL. */
 
 #endif

@@ -42,12 +42,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* A transaction that writes this much is flushed in small steps, so that it does not hold up the
- * Raft log.  One that frees this much makes its pages reusable at once. */
+/* A transaction that writes at least this many bytes is flushed in small steps, so that it does not
+ * delay writes to the Raft log.  If a transaction frees at least this many bytes, the freed pages
+ * are made reusable at once. */
 enum { LARGE_FLUSH_BYTES = 1024 * 1024 };
 
 struct install {
-    /* The installation waits in the writer thread's queue through this field, like a job. */
+    /* Links the snapshot installation into the writer thread's job queue. */
     struct job_link link;
     state_installed_fn *done;
     void *arg;
@@ -58,25 +59,28 @@ struct state_lmdb {
     char directory[ENV_PATH_MAX], path[ENV_PATH_MAX];
     uint64_t map_bytes, cluster;
     struct writer *writer;
-    /* The environment that the writer thread uses.  After a snapshot's installation it is the new
-     * one, while `env` is still the old one until the next drain. */
+    /* The environment that the writer thread uses.  When a snapshot is installed, this field
+     * switches to the new environment at once, but `env` switches only when the event loop next
+     * calls `drain`. */
     struct state_env *writing;
     struct commit_stats stats;
     atomic_uint_fast64_t revisions_bytes;
     struct committer committer;
 
-    /* Counts the freed pages of `env` that readers keep LMDB from reusing. */
+    /* Counts the pages of `env` that are free, but that LMDB cannot reuse while a read transaction
+     * may still see them. */
     struct pinned_pages pinned;
     /* The environment that the event loop reads.  Only the event loop changes this field and those
      * below. */
     struct state_env *env;
     struct install install;
     bool installing;
-    /* The disk space that will be free once the state that a snapshot replaced is closed.  It is 0
-     * unless such a state is being closed. */
+    /* After a snapshot has replaced the state, the old file holds its disk space until it is
+     * closed.  Until then, this is how much space the disk will have free afterwards.  At all other
+     * times it is 0. */
     uint64_t disk_after_retiring;
-    /* `retire` is a job for the writer thread: release `retired`, the environment that a snapshot
-     * has replaced. */
+    /* `retired` is the old environment that a snapshot has replaced.  `retire` is the job that
+     * makes the writer thread release it. */
     struct job_link retire;
     struct state_env *retired;
 
@@ -110,9 +114,9 @@ static struct state_lmdb *self(struct state_store *store)
 
 /* ---- Writing, on the writer thread */
 
-/* Before change number `i` is written, requests the pages that later changes will need, so that the
- * disk can read them in parallel.  For a delete, that includes the pages of a large value, because
- * LMDB reads each page that it frees. */
+/* Call this before writing change number `i` of the job.  It prefetches the pages that later
+ * changes will need, so that the disk can read them in parallel.  For a delete, it also prefetches
+ * the pages of a large value, because LMDB reads each page that it frees. */
 static void request_pages(struct state_env *env, MDB_txn *txn, const struct state_job *job,
                           size_t i)
 {
@@ -154,26 +158,27 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
     uint64_t lmdb_own_bytes = lmdb_txn_used_bytes(txn, NULL, 0);
     flush->revisions_bytes = lmdb_txn_used_bytes(txn, appended, 2) - lmdb_own_bytes;
-    /* Estimate how much this commit writes: each written page either adds to the pages in use, or
-     * replaces a freed page. */
+    /* Estimate how many bytes this commit writes: the growth of the pages in use, plus the pages
+     * that it frees, because each freed page is replaced by a newly written one. */
     uint64_t freed = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
-    /* The file keeps some spare pages for emergencies, and returning 0 lets this transaction use
-     * them.  That is safe if the transaction does not add to the pages in use. */
+    /* The return value is normally the size of the pages in use.  Returning 0 instead lets this
+     * transaction use the spare pages that the file keeps for emergencies.  That is safe if the
+     * transaction does not increase the number of pages in use. */
     return flush->used > flush->used_before ? flush->used : 0;
 }
 
-/* Writes the job in one transaction.  Returns false if there is no space for it now, and then has
- * changed nothing. */
+/* Writes the job in one transaction.  Returns false, without changing anything, if there is no
+ * space for the job now. */
 static bool write_job(struct state_lmdb *state, struct state_job *job)
 {
     struct flush flush = { .state = state, .job = job };
     if (!committer_write(&state->committer, ATTEMPT_SINGLE_PAGES, build_flush, &flush))
         return false;
     crash_point("state: after commit");
-    /* The job has freed many pages.  Make them reusable now, before a new long read, such as a
-     * snapshot, can pin them. */
+    /* If the job has freed many pages, make them reusable now, before a long read such as a
+     * snapshot can start and pin them. */
     if (flush.used + LARGE_FLUSH_BYTES <= flush.used_before)
         committer_release_pages(&state->committer);
     commit_stats_add(&state->stats, job->n, flush.bytes, state->committer.commit_us, flush.used);
@@ -181,8 +186,9 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     return true;
 }
 
-/* Replaces the state's files by the verified incoming snapshot, and opens it.  The old files are
- * unlinked, but their environment stays open for the threads that still read it. */
+/* Replaces the state's files with the verified incoming snapshot, and opens the new state.  The old
+ * files are unlinked, but their LMDB environment stays open for the threads that still read from
+ * it. */
 static void swap_state(struct state_lmdb *state)
 {
     char message[STORAGE_MESSAGE_MAX];
@@ -263,8 +269,8 @@ static void state_install(struct state_store *store, state_installed_fn *done, v
     writer_submit(state->writer, &state->install.link);
 }
 
-/* Switches the event loop to the installed snapshot, and lets the writer thread close the old
- * state. */
+/* Makes the event loop read from the newly installed state.  The old state is handed to the writer
+ * thread, which closes it. */
 static void finish_install(struct state_lmdb *state)
 {
     ASSERT(!state->reading);
@@ -318,8 +324,8 @@ static enum err state_read_begin(struct state_store *store)
     return begin_reading(store);
 }
 
-/* Takes over the reference to `copy`, and keeps it until the read ends or the caller of the store
- * releases it. */
+/* `copy` is a heap copy of a large row.  Takes over the caller's reference to it, and keeps it
+ * until the read ends or the store's `release` function frees it. */
 static void keep_copy(struct state_lmdb *state, struct blob *copy)
 {
     if (state->base.copies == state->copies_capacity) {
@@ -365,9 +371,10 @@ static void print_key(struct slice key, char *out, size_t size)
     }
 }
 
-/* Verifies the checksum in `stored`, and sets *value to the bytes before it.  Also counts any time
- * that the read waited for the disk.  `copy` is the large row that was last copied to the heap, or
- * NULL.  If `stored` lies in that copy, the wait is measured at the row's place in LMDB's map. */
+/* Verifies the checksum at the end of `stored`, and sets *value to the bytes before it.  Also
+ * counts any time that the read waited for the disk, which needs the row's address in LMDB's map.
+ * A large row is a copy on the heap, so `copy` is the latest such copy, or NULL.  If `stored` lies
+ * in `copy`, the address of the row's first part is used instead. */
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, const struct blob *copy, struct slice *value)
 {
@@ -531,8 +538,9 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
     return finish(cursor, code, found_key, value);
 }
 
-/* The skip stops early at a long key, because that takes more work than the caller has allowed for
- * one step.  It also stops after any wait for the disk. */
+/* Implements the store's `skip`.  It stops early at a key longer than KEY_SEGMENT_SIZE, because
+ * passing such a key takes more processor time than the caller has budgeted for one row.  It also
+ * stops after any wait for the disk. */
 static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *steps,
                            struct slice *found_key)
 {
@@ -587,7 +595,8 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->used_bytes = state->stats.used_bytes;
     out->revisions_bytes = atomic_load(&state->revisions_bytes);
     allocation_measure(&state->committer.allocation, state->env->env, out->used_bytes, &out->space);
-    if (state->disk_after_retiring > 0) { /* The replaced file's blocks are about to be free. */
+    /* The old state file is about to be freed, so count its blocks as available. */
+    if (state->disk_after_retiring > 0) {
         out->space.disk_bytes = MAX(out->space.disk_bytes, state->disk_after_retiring);
         out->space.was_refused = false;
     }
@@ -600,13 +609,15 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
 static void state_close(struct state_store *store)
 {
     struct state_lmdb *state = self(store);
-    /* The jobs in this list belong to their submitters, so they are not freed here. */
+    /* writer_close returns the remaining jobs in `left`.  They belong to their submitters, so they
+     * are not freed here. */
     struct job_list left = STAILQ_HEAD_INITIALIZER(left);
     ASSERT(!state->reading);
     prefetch_close(&state->prefetcher);
     if (state->writer != NULL)
         writer_close(state->writer, &left);
-    /* A snapshot was installed, but the event loop has not switched to it yet. */
+    /* The two environments differ if a snapshot was installed and the event loop has not switched
+     * to it yet. */
     if (state->writing != state->env)
         state_env_unref(state->writing);
     state_env_unref(state->env);
@@ -715,7 +726,8 @@ void state_lmdb_view_set(struct state_store *view, MDB_txn *txn)
 int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *used_bytes)
 {
     MDB_env *lmdb;
-    /* Map only the file: LMDB raises a map size of 1 to the size of the existing pages. */
+    /* Make the map no larger than the file: LMDB raises a map size of 1 to the size of the existing
+     * pages. */
     int code = lmdb_try_open(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 1, &lmdb);
     if (code != 0)
         return code;

@@ -1,5 +1,5 @@
-/* state_lmdb.h - what the state store on LMDB offers to the rest of src/storage: its
- * environment, and read-only stores for other threads and for tools. */
+/* state_lmdb.h - gives the rest of src/storage access to the LMDB state store.  It provides the
+ * store's environment, and read-only stores for other threads and for tools. */
 #ifndef STORAGE_LMDB_STATE_LMDB_H
 #define STORAGE_LMDB_STATE_LMDB_H
 
@@ -14,13 +14,14 @@ struct state_env;
  * on the event loop's thread. */
 struct state_env *state_lmdb_env(struct state_store *store);
 
-/* Returns a view of `env`: a state store that can only be read and closed, on any one thread.  The
- * view begins no transaction itself.  It reads in the one last passed to state_lmdb_view_set, in
- * which env->dbis must be open.  The view borrows both `env` and that transaction. */
+/* Returns a view of `env`: a state store that supports only reading and closing.  Any thread may
+ * use the view, but only one.  The view does not begin a transaction of its own.  It reads through
+ * the transaction that was last passed to state_lmdb_view_set, in which env->dbis must be open.
+ * The view borrows both `env` and the transaction. */
 struct state_store *state_lmdb_view_new(struct state_env *env);
 void state_lmdb_view_set(struct state_store *view, MDB_txn *txn);
-/* Opens a state's data file as a store that can only be read and closed.  The file must have been
- * verified, and must not change.  Returns 0 or LMDB's error code. */
+/* Opens the LMDB file of a state as a read-only state store.  The file must already have been
+ * verified, and must not change while it is open.  Returns 0 or LMDB's error code. */
 int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *used_bytes);
 
 #endif

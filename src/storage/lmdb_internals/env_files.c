@@ -1,5 +1,5 @@
-/* env_files.c - makes up for two things that LMDB omits when it opens an environment: it allocates
- * no disk blocks for its lock file, and it lets child processes inherit its data file. */
+/* env_files.c - works around two flaws in how LMDB opens an environment.  LMDB allocates no disk
+ * blocks for its lock file, and it lets child processes inherit the descriptor of its data file. */
 #include "env_files.h"
 #include "../files.h"
 
@@ -23,7 +23,8 @@ int env_files_allocate_lock(const char *path, const char *name)
     int code = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 ? errno : 0;
     close(fd);
     if (code != ENOSPC && code != EDQUOT && code != EFBIG)
-        return 0; /* A file system that does not support fallocate gets a sparse file. */
+        /* Only a lack of space is an error.  Without fallocate support, the file is just sparse. */
+        return 0;
     files_remove(&(int){ 0 }, path, name);
     return code;
 }
@@ -40,7 +41,8 @@ int env_files_close_on_exec(MDB_env *env)
         return errno;
     DIR *all = opendir("/proc/self/fd");
     if (all == NULL)
-        return 0; /* Without /proc, a child process inherits one descriptor, which is harmless. */
+        /* Without /proc, the second descriptor leaks to child processes, which is harmless. */
+        return 0;
     while (code == 0 && (entry = readdir(all)) != NULL) {
         /* Stat the name in /proc instead of calling fstat on the descriptor, which another thread
          * may be opening or closing right now. */

@@ -1,5 +1,4 @@
-/* env_files.h - works directly on the files of an LMDB environment, which LMDB regards as its own.
- */
+/* env_files.h - works directly on the files of an LMDB environment, bypassing LMDB's API. */
 #ifndef STORAGE_LMDB_INTERNALS_ENV_FILES_H
 #define STORAGE_LMDB_INTERNALS_ENV_FILES_H
 

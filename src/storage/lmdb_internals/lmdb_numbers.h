@@ -1,5 +1,5 @@
-/* lmdb_numbers.h - numbers of LMDB 0.9 that its manual does not promise, and that code outside this
- * folder needs.  HACKING.md lists everything that goes beyond LMDB's interface. */
+/* lmdb_numbers.h - undocumented constants of LMDB 0.9 that code outside this folder needs.
+ * HACKING.md lists everything that relies on more than LMDB's public interface. */
 #ifndef STORAGE_LMDB_INTERNALS_LMDB_NUMBERS_H
 #define STORAGE_LMDB_INTERNALS_LMDB_NUMBERS_H
 

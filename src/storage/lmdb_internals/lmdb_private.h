@@ -1,5 +1,5 @@
-/* lmdb_private.h - access to what LMDB 0.9 knows about a write transaction's pages, but has no
- * public call for. */
+/* lmdb_private.h - reads and changes LMDB 0.9's private bookkeeping of a write transaction's pages,
+ * for which LMDB has no public API. */
 #ifndef STORAGE_LMDB_INTERNALS_LMDB_PRIVATE_H
 #define STORAGE_LMDB_INTERNALS_LMDB_PRIVATE_H
 
@@ -27,8 +27,8 @@ void lmdb_private_add_freed(MDB_txn *txn, size_t page);
  * between the file's current last page and the end of the map.  Returns the previous limit. */
 size_t lmdb_private_limit_pages(MDB_env *env, size_t pages);
 
-/* Corrects the result of an LMDB call that has just returned.  If the disk takes only a part of a
- * write, LMDB returns EIO although errno shows no such error.  This function returns ENOSPC for
+/* Corrects the error `code` of the LMDB call that has just returned.  If a full disk accepts only
+ * part of a write, LMDB returns EIO although errno is not EIO.  This function returns ENOSPC in
  * that case, and otherwise `code`. */
 int lmdb_private_correct_error(int code);
 

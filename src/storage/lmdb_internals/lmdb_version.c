@@ -1,5 +1,6 @@
-/* lmdb_version.c - recognizes a library or a data file of another version of LMDB.  LMDB itself
- * only calls such a file invalid, and a node would take it for damaged and replace it. */
+/* lmdb_version.c - detects that the LMDB library or a data file is of an unexpected LMDB version.
+ * LMDB itself only reports such a file as invalid, so without this check a node would treat the
+ * file as damaged and replace it. */
 #include "lmdb_version.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -15,10 +16,12 @@
 #include <string.h>
 #include <unistd.h>
 
-/* In every version of LMDB, a meta page has a magic number and a version after the page header, but
- * the size of that header varies.  So search for the magic number in the first meta page.  If its
- * place or the version is not ours, the second meta page must agree.  Otherwise the first one is
- * merely damaged. */
+/* Returns true if another version of LMDB wrote the file.  In every version, a meta page has a
+ * magic number and a version number after the page header.  The header's size varies, so the
+ * function searches the first meta page for the magic number.
+ *
+ * An unexpected offset or version number could also mean that this page is damaged.  So the
+ * function returns true only if the second meta page has the same values at the same offset. */
 static bool is_of_another_version(int fd)
 {
     enum { HEADER_MAX = 64 };

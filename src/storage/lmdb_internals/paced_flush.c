@@ -15,10 +15,11 @@
 #include <unistd.h>
 
 enum {
-    /* One step covers this much of the file, whether its pages are dirty or not. */
+    /* A file is flushed in steps.  Each step covers this many bytes of the file, whether they are
+     * dirty or not. */
     STEP_BYTES = 512 * 1024,
-    /* Each step may wait for the disk.  To limit their number, a very large file gets larger
-     * steps. */
+    /* The most steps in which one file is flushed.  Each step may wait for the disk, so a very
+     * large file gets larger steps instead of more of them. */
     STEPS_MAX = 4096,
 };
 

@@ -66,7 +66,8 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
 
 /* ---- The list of free pages */
 
-/* Counts the free pages among those that are missing at the end of a short file. */
+/* The data file may end before LMDB's last page.  count_free uses this struct to count how many of
+ * the missing pages are in the free list. */
 struct missing {
     MDB_env *env;
     MDB_txn *txn;
@@ -76,8 +77,10 @@ struct missing {
     int code;
 };
 
-/* This runs under mapped_files_try, because the free list itself may lie beyond the end of the
- * file.  A SIGBUS then aborts the function, so the caller closes the cursor and the transaction. */
+/* Counts the pages beyond the end of the file that are in LMDB's free list.  The free list itself
+ * may lie beyond the end, so reading it may raise SIGBUS.  This function therefore runs under
+ * mapped_files_try, which aborts it on that signal.  The caller must close the cursor and the
+ * transaction. */
 static void count_free(void *arg)
 {
     struct missing *missing = arg;
@@ -97,9 +100,9 @@ static void count_free(void *arg)
     missing->code = code == MDB_NOTFOUND ? 0 : code;
 }
 
-/* A file may legitimately be shorter than its last page number says: LMDB does not write a page
- * that a transaction has allocated and freed again.  So the file is truncated only if a missing
- * page is not in the free list. */
+/* A healthy data file may end before LMDB's last page, because LMDB does not write a page that a
+ * transaction has allocated and freed again.  So the file counts as truncated only if one of the
+ * missing pages is not in the free list. */
 int lmdb_check_length(MDB_env *env)
 {
     MDB_envinfo info;

@@ -9,13 +9,13 @@
 
 /* Returns the size of the largest value that fits into a single overflow page. */
 uint32_t page_capacity(uint32_t page_size);
-/* `key` points to a key in LMDB's map.  Returns the number of rows that follow it on the same leaf
- * page, and sets *last to the key of the page's last row.  Returns 0 if one of these keys is longer
- * than `key_max`, or if the page cannot be interpreted. */
+/* Returns the number of rows that follow `key` on its leaf page, and sets *last to the key of the
+ * page's last row.  `key` must point to a key inside LMDB's memory map.  Returns 0 if `key` or a
+ * later key on the page is longer than `key_max`, or if the page cannot be interpreted. */
 uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last);
 
-/* Returns the bytes of the pages that the `n` databases in `dbis` use, together with LMDB's own two
- * databases: its list of free pages, and its list of database names. */
+/* Returns the total size in bytes of the pages that are in use by the `n` databases in `dbis` and
+ * by LMDB's two internal databases (the free list and the list of database names). */
 uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
 
 /* Returns LMDB_TRUNCATED if pages that are in use lie beyond the end of the data file.  Otherwise
@@ -24,10 +24,10 @@ int lmdb_check_length(MDB_env *env);
 /* Counts the pages in LMDB's free list that were freed by transactions with an id above *last.
  * Sets *last to the newest such transaction.  `txn` must be read-only. */
 uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last);
-/* Returns the disk blocks of free pages to the file system, by punching holes into the data file
- * `fd`.  This covers the pages freed by transactions before `oldest`, and any space after the last
- * page.  Returns the size of the remaining free pages, which readers may still need.  `txn` must
- * read the last commit, and no write transaction may be open. */
+/* Returns disk blocks to the file system by punching holes into the data file `fd`.  The holes
+ * cover the pages freed by transactions before `oldest`, and any space after the last page.  The
+ * result is the size of the other free pages, which readers may still need.  `txn` must be a read
+ * transaction on the latest commit, and no write transaction may be open. */
 uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd);
 
 #endif

@@ -54,8 +54,8 @@ struct walk {
     /* The last key that was visited, which the next one must exceed.  Its size is 0 at the
      * start. */
     struct key last;
-    /* True if `last` came from a branch page.  The next key, which is the first in that subtree,
-     * may then be equal to it. */
+    /* True if `last` came from a branch page.  The next key visited is then the first key in the
+     * subtree below `last`, and may be equal to `last`. */
     bool branched;
 };
 
@@ -104,7 +104,8 @@ static bool read_meta(struct check *check, uint64_t page, struct meta *out)
  * without overlapping. */
 static bool nodes_fit(const struct check *check, const struct page *page, uint32_t n)
 {
-    /* Nodes have even offsets and sizes, so one flag covers two bytes of the page. */
+    /* `used` has one flag for every two bytes of the page, which is enough because nodes have even
+     * offsets and sizes. */
     static _Thread_local unsigned char used[PAGE_SIZE_MAX / 2];
     size_t sum = 0;
     memset(used, 0, check->page_size / 2);
@@ -140,7 +141,8 @@ static int compare(const struct walk *walk, const struct key *a, const unsigned 
     return slice_compare(slice_of(a->bytes, a->size), slice_of(b, size));
 }
 
-/* Checks that `key` may follow the previous key of the tree, and remembers it. */
+/* Checks that `key` is in order after the previous key visited in the tree, and remembers `key` for
+ * the next check. */
 static bool next_key(struct walk *walk, const unsigned char *key, size_t size, bool branch)
 {
     if (size == 0 || ((walk->recorded.flags & MDB_INTEGERKEY) && size != sizeof(uint64_t)))
@@ -214,8 +216,8 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
     if (walk->is_names && walk->check->only != NULL &&
         !slice_equal(key, slice_text(walk->check->only)))
         return true;
-    /* Each row of this tree must describe a database.  Holdfast creates none with flags such as
-     * MDB_DUPSORT. */
+    /* In LMDB's main database, each row must describe a named database.  Its flags must be 0,
+     * because Holdfast never uses flags such as MDB_DUPSORT. */
     if (walk->is_names) {
         if (node->flags != NODE_TREE || value.size != sizeof tree)
             return false;
@@ -316,8 +318,8 @@ static bool check_tree(struct check *check, const struct tree *tree, bool is_fre
 
 /* ---- Checking the whole file */
 
-/* Reads both meta pages as they were at one moment.  If a commit changes the first page meanwhile,
- * it reads them again. */
+/* Reads a consistent copy of LMDB's two meta pages.  If a concurrent commit changes the first page
+ * during the read, both pages are read again. */
 static bool read_metas(struct check *check, struct meta *first, struct meta *second)
 {
     struct meta again;
@@ -366,8 +368,9 @@ static bool check_metas(struct check *check)
     return meta->last_page < pages_max && meta->transaction < UINT64_MAX / 2 && has_our_flags;
 }
 
-/* Returns true if every page beyond the end of the file is in the free list.  Such pages may be
- * missing, because LMDB does not write a page that a transaction has allocated and freed again. */
+/* Returns true if every page beyond the end of the file is in the free list.  A valid file may lack
+ * such free pages, because LMDB does not write a page that one transaction has both allocated and
+ * freed. */
 static bool is_complete(struct check *check)
 {
     for (uint64_t page = check->file_pages; page <= check->meta.last_page; page++)

@@ -31,8 +31,9 @@ MUST_CHECK enum err pages_check(int fd, const struct page_visitor *visitor);
 /* Checks only the pages that LMDB would read to open and scan the database `name`, and returns true
  * if one is damaged.  It returns false if the meta pages are invalid, or if a read fails. */
 bool pages_database_is_damaged(int fd, const char *name);
-/* Returns true if the transaction ids in the two meta pages are not consecutive.  One of them is
- * damaged then, and LMDB might silently use the older page and lose the last commit. */
+/* Returns true if the transaction ids in the two meta pages are not consecutive.  That means that
+ * one of the pages is damaged, and LMDB might silently use the older page and lose the last
+ * commit. */
 bool pages_may_hide_a_commit(int fd);
 /* Returns the map size that the file's writer recorded in the meta pages, or 0 if they cannot be
  * read. */

@@ -19,8 +19,8 @@ enum {
     PAGE_LEAF = 2,
     PAGE_OVERFLOW = 4,
     PAGE_META = 8,
-    /* The node's value is in overflow pages.  The node has only the number of the first such
-     * page. */
+    /* A flag of a B-tree node: its value is in overflow pages, and the node holds only the number
+     * of the first of those pages. */
     NODE_BIG = 1,
     NODE_TREE = 2, /* The node's value is a struct tree, which describes a database. */
     PAGE_SIZE_MIN = 512,
@@ -44,12 +44,13 @@ struct page {
     uint16_t pad, flags;
     union {
         struct {
-            /* In a branch or a leaf, the offsets at which the free space begins and ends. */
+            /* In a branch or a leaf, the page's free space lies between these two offsets. */
             uint16_t lower, upper;
         };
         uint32_t n; /* In an overflow page, the number of adjacent pages that hold the value. */
     };
-    /* A branch or a leaf begins here with the 16-bit offset of each node. */
+    /* In a branch or leaf page, `rest` begins with an array that holds the 16-bit offset of each
+     * node. */
     unsigned char rest[PAGE_SIZE_MAX - PAGE_HEADER_SIZE];
 };
 
@@ -94,7 +95,8 @@ static inline bool node_at(size_t page_size, const struct page *page, uint32_t i
     return out->key_size <= KEY_MAX && out->key_size <= *left;
 }
 
-/* `page` must be a branch or a leaf whose `lower` has been checked. */
+/* Returns the number of nodes in a branch or leaf page.  The caller must have validated
+ * page->lower. */
 static inline uint32_t node_count(const struct page *page)
 {
     return (page->lower - (uint32_t)PAGE_HEADER_SIZE) / (uint32_t)sizeof(uint16_t);

@@ -30,7 +30,8 @@ enum {
     /* Besides its header and key, a node takes 2 bytes for its offset in the page, and up to 1 byte
      * of padding. */
     PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3,
-    /* A part that would fill at least seven eighths of a page gets a page of its own. */
+    /* A part gets a page of its own if it would leave at most 1/SMALL_PARTS_PER_PAGE of that page
+     * empty. */
     SMALL_PARTS_PER_PAGE = 8,
 };
 
@@ -51,17 +52,20 @@ static bool is_in_leaf(struct slice key, struct slice part)
 
 /* ---- Writing */
 
-/* Returns the size of the next part, given that `remaining` bytes of the record are left.  A small
- * part fills the free space of the last leaf page, so that few parts are needed.  LMDB does not
- * reveal that free space.  Until this transaction has started a new leaf, `leaf_used` is 0, and
- * parts are kept to an eighth of a page. */
+/* Returns the size of the record's next part, given that `remaining` bytes of the record are left.
+ *
+ * A part either gets a page of its own, or is small and shares a leaf page.  A small part is sized
+ * to fill the rest of the last leaf, so that few parts are needed.  LMDB does not reveal how full
+ * that leaf is, so `leaf_used` is our own estimate.  It is 0, for unknown, until this transaction
+ * has started a new leaf.  Until then, small parts are limited to an eighth of a page. */
 static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 {
     size_t capacity = page_size - PAGE_HEADER_SIZE;
     size_t eighth = capacity / SMALL_PARTS_PER_PAGE;
     if (remaining >= capacity - eighth)
         return MIN(remaining, capacity);
-    /* LMDB would move a node that is larger than half a page to an overflow page. */
+    /* Keep the LMDB node (the part plus its overhead) within half a page.  LMDB would move a larger
+     * one to an overflow page. */
     size_t node_max = leaf_used == 0 ? eighth : capacity / 2;
     bool leaf_has_space = leaf_used + 2 * PART_OVERHEAD < capacity;
     if (leaf_has_space)
@@ -70,11 +74,12 @@ static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 }
 
 /* Updates the estimate of how full the last leaf page is, after a part of `size` bytes was
- * appended.  *stat must be from before the append, and is brought up to date. */
+ * appended.  The caller passes the statistics from before the append in *stat, and this function
+ * refreshes them. */
 static void note_part(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t size)
 {
     size_t leaves = stat->ms_leaf_pages;
-    /* For a part in a page of its own, the leaf holds only that page's number. */
+    /* A large part is stored in an overflow page, and the leaf holds only that page's number. */
     bool has_own_page = size > stat->ms_psize / 2;
     size_t node = PART_OVERHEAD + (has_own_page ? sizeof(uint64_t) : size - size % 2);
     mdb_stat(txn->txn, dbi, stat);
@@ -84,8 +89,8 @@ static void note_part(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t 
         txn->parts.leaf_used += node;
 }
 
-/* Copies `size` bytes from consecutive slices to `out`, beginning with *piece.  Returns the slice
- * to continue with, from which it has removed the copied bytes. */
+/* Copies `size` bytes to `out` from an array of slices, starting at *piece.  Returns the slice in
+ * which the copy ended, after trimming the copied bytes from its front. */
 static struct slice *gather(struct slice *piece, unsigned char *out, size_t size)
 {
     for (; piece->size < size; piece++) {
@@ -192,8 +197,8 @@ static bool move(MDB_cursor *cursor, const void *id, MDB_cursor_op op, MDB_val *
 }
 
 /* Asks the kernel to read the overflow pages of the record `id`, with one request for each run of
- * adjacent pages.  The loop does not wait for those pages, because LMDB computes a value's address
- * without touching it. */
+ * adjacent pages.  Walking the cursor does not block on those pages, because LMDB computes a
+ * value's address without reading the value. */
 static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *readahead)
 {
     MDB_val key, part;
@@ -211,8 +216,8 @@ static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *
     readahead_row(readahead, run);
 }
 
-/* In a scan, the next part usually lies in the next page.  The processor's prefetcher stops at page
- * boundaries, so load that page into its cache explicitly. */
+/* In a scan, the next part of a record usually lies in the next page.  The CPU's prefetcher stops
+ * at page boundaries, so prefetch that page explicitly. */
 static void prefetch_next_page(MDB_val part)
 {
     enum { CACHE_LINE = 64 };

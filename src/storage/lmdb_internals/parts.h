@@ -30,35 +30,38 @@ void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t
                  unsigned char id[PARTS_ID_SIZE]);
 void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 
-/* Finds records that are left alone in half-empty leaf pages, so that the caller can move them.
- * Call this after deleting the record `id` from the history.  It looks at the records between `id`
- * and the one that this transaction deleted before.  If there are at most PARTS_STRANDED_MAX, and
- * none has a page of its own, it stores their ids in `out` and returns their number.  Otherwise it
- * returns 0. */
+/* Deletes can leave a few records stranded in half-empty leaf pages.  This function finds them, so
+ * that the caller can move them.  Call it after deleting the record `id` from the history.
+ *
+ * The candidates are the records between `id` and the previous record that this transaction
+ * deleted.  The function stores their ids in `out` and returns their number.  It returns 0 if there
+ * are more than PARTS_STRANDED_MAX, or if any of them has a page of its own. */
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 
 /* Lets the reads of one transaction share a cursor, so that reading consecutive records needs no
  * search.  Zero this struct before its first use. */
 struct parts_reader {
-    /* If not NULL, each read first requests the record's pages from the disk. */
+    /* If not NULL, each read first asks the kernel to read ahead the pages of the record. */
     struct readahead *readahead;
-    /* The address in LMDB's map of the first part of the record that was read last. */
+    /* The address, in LMDB's map, at which the most recently read record's first part is stored. */
     const void *first;
     MDB_cursor *cursor;
-    /* The id of the record that follows the cursor's position, or 0 if that is not known. */
+    /* The id of the record that comes right after the cursor's position, or 0 if unknown.  If that
+     * record is read next, the cursor needs no search. */
     uint64_t next;
 };
 
-/* Returns a copy of the record `id`, which the caller must release.  Returns NULL if a part is
- * missing or misplaced.  `reader` may be NULL. */
+/* Joins the parts of the record `id` into a new blob, which the caller must release.  Returns NULL
+ * if a part is missing or misplaced.  `reader` may be NULL. */
 struct blob *parts_read(MDB_txn *txn, MDB_dbi dbi, const void *id, struct parts_reader *reader);
 /* Closes the reader's cursor, which must happen before its transaction ends.  The reader can then
  * be used again. */
 void parts_reader_reset(struct parts_reader *reader);
 
-/* Joins the rows of the database `parts` into records.  It checks the rows, which may come from a
- * damaged file.  Zero this struct before its first use. */
+/* A large record is stored as several rows of the database `parts`.  This struct reassembles
+ * records from those rows.  The rows are validated, because they may come from a damaged file.
+ * Zero this struct before its first use. */
 struct parts_joiner {
     /* The record that is being joined.  When the caller is done with the joiner, it must release
      * this reference. */

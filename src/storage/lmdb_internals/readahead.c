@@ -1,7 +1,8 @@
-/* readahead.c - turns the kernel's readahead off for an open LMDB environment, as MDB_NORDAHEAD
- * would have at opening, and requests pages before they are needed.
+/* readahead.c - replaces the kernel's readahead for an LMDB environment by explicit prefetching.
+ * It turns the kernel's readahead off, like MDB_NORDAHEAD but for an environment that is already
+ * open, and requests pages shortly before they are needed.
  *
- * A table's leaf pages are scattered over the file, so a scan finds the next ones through the
+ * A table's leaf pages are scattered over the file, so a scan finds the next leaves through the
  * branch pages.  The calls of madvise are only hints, so their errors are ignored. */
 #include "readahead.h"
 
@@ -19,12 +20,12 @@
 #include <unistd.h>
 
 enum {
-    /* This is the default readahead of a disk.  The kernel may ignore the rest of a larger
-     * request. */
+    /* The most bytes to ask the kernel to read ahead in one request.  This equals a disk's default
+     * readahead, and the kernel may ignore anything beyond it. */
     REQUEST_BYTES = 128 * 1024,
-    SCAN_PAGES_MIN = 4, /* Gets count as a scan once they have read this many pages in order. */
-    LEAVES_AHEAD_PER_LEAF =
-        4, /* For each leaf that a cursor has passed, it looks this many ahead. */
+    /* A series of gets counts as a scan once it has read this many pages in order. */
+    SCAN_PAGES_MIN = 4,
+    LEAVES_AHEAD_PER_LEAF = 4, /* Leaves to prefetch for each leaf that a cursor has passed. */
     SCAN_LEAVES_MAX = 64,
 };
 
@@ -33,9 +34,9 @@ static uintptr_t page_start(uintptr_t address)
     return address & ~((uintptr_t)getpagesize() - 1);
 }
 
-/* Returns the address of LMDB's map, or NULL if it cannot be found.  LMDB does not reveal it.  But
- * a key points into a page, and the page's header has its number, which gives its offset in the
- * map. */
+/* Returns the address of LMDB's memory map, or NULL if it cannot be found.  LMDB has no call for
+ * that, so derive the address from a key.  The key points into a page, and the page number in that
+ * page's header gives the page's offset in the map. */
 static void *find_map(MDB_txn *txn, MDB_dbi dbi)
 {
     MDB_cursor *cursor;
@@ -109,8 +110,8 @@ static void request_leaves(const uintptr_t *leaves, unsigned from, unsigned to)
     }
 }
 
-/* The more leaf pages a scan has passed, the more it requests ahead.  So a short scan wastes few
- * reads. */
+/* The further a scan has advanced, the more leaf pages are read ahead.  A short scan therefore
+ * wastes few disk reads. */
 void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn *txn,
                     enum state_table table, struct slice key)
 {
@@ -123,7 +124,8 @@ void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn
     if (scan->ahead > 0)
         scan->ahead--;
     unsigned wanted = MIN(LEAVES_AHEAD_PER_LEAF * scan->passed, SCAN_LEAVES_MAX);
-    /* Request leaves in batches: only when half of the wanted ones have been used up. */
+    /* Prefetch leaves in batches: wait until fewer than half of the `wanted` leaves remain
+     * prefetched ahead of the cursor. */
     if (scan->ahead >= wanted / 2)
         return;
     struct cold_search search = cold_search_in(env->map, txn, state_table_names[table]);

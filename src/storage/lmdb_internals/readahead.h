@@ -22,30 +22,32 @@ void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes);
  * The caller zeroes each struct before its first use. */
 
 struct readahead {
-    /* The addresses at which the last row that was read ends, and at which the requested pages
-     * end. */
+    /* Two addresses in LMDB's map: `at` is the end of the last row that was read, and `requested`
+     * is the end of the pages that the kernel has been asked to read ahead. */
     uintptr_t at, requested;
-    unsigned pages; /* How many pages in a row have been read in nearly ascending order. */
+    /* The length, in pages, of the current run of reads in nearly ascending order. */
+    unsigned pages;
 };
 
-/* Call this before a get reads `row` in LMDB's map.  It requests the pages of a large row.  If the
- * recent rows lay close together in ascending order, it also requests the pages after `row`. */
+/* Call this before a lookup reads `row` from LMDB's map.  If the row is large, this asks the kernel
+ * to load its pages.  If recent lookups have moved forward through the file in small steps, it also
+ * asks for the pages after `row`. */
 void readahead_row(struct readahead *scan, struct slice row);
 
 struct leaf_scan {
     /* The address of the leaf page that the cursor is on. */
     uintptr_t page;
-    /* How many leaves the scan has passed, and how many beyond the current one have been
-     * requested. */
+    /* `passed` counts the leaf pages that the scan has passed.  `ahead` counts the leaf pages after
+     * the current one that have already been requested from the disk. */
     unsigned passed, ahead;
 };
 
-/* Requests the leaves that a forward scan will reach next.  Call this after each forward move of a
- * cursor, with a `key` that points into LMDB's map. */
+/* Asks the kernel to prefetch the leaf pages that a forward scan will reach next.  Call this after
+ * each forward move of a cursor, with a `key` that points into LMDB's map. */
 void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn *txn,
                     enum state_table table, struct slice key);
 
-/* Requests the leaf pages that LMDB must read in order to write these `n` changes. */
+/* Starts reading ahead the leaf pages that LMDB will need in order to write these `n` changes. */
 void readahead_changes(const struct state_env *env, MDB_txn *txn,
                        const struct state_change *changes, size_t n);
 

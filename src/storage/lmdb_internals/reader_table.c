@@ -1,12 +1,12 @@
-/* reader_table.c - gives this process an id in LMDB's reader table that no other process has, and
- * reads that table.
+/* reader_table.c - gives this process a unique id in LMDB's reader table, and reads that table.
  *
  * LMDB identifies a reader by its pid, and locks the byte at that offset of lock.mdb to show that
- * the reader is alive.  In containers, a node and a tool are often both process 1, and the second
- * of them could not read at all.  Also, a restarted node would mistake the slots of its dead
- * predecessor for its own, and never clear them.  LMDB has no option for the id, so this file
- * overrides getpid.  While an environment is being created or closed, getpid returns a random
- * number above all real pids. */
+ * the reader is alive.  In containers, pids are not unique: a node and a tool are often both
+ * process 1.  Whichever came second could then not read at all.  A restarted node would also
+ * mistake the reader slots of its dead predecessor for its own, and never clear them.
+ *
+ * LMDB has no option to set the id, so this file overrides getpid.  While an environment is being
+ * created or closed, getpid returns a random number above all real pids. */
 #include "reader_table.h"
 
 #include "../files.h"
@@ -91,8 +91,9 @@ static int find_lock_descriptor(MDB_env *env)
     return fd;
 }
 
-/* Each live reader locks the byte of lock.mdb at the offset `id`.  F_GETLK reports the holder of
- * that lock, with its pid translated into our pid namespace. */
+/* A process with the id `id` in LMDB's reader table locks the byte at offset `id` of lock.mdb for
+ * as long as it lives.  F_GETLK reports the holder of that lock, with its pid translated into our
+ * pid namespace. */
 bool reader_find_process(MDB_env *env, long id, long *pid)
 {
     struct flock lock = { .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = id, .l_len = 1 };

@@ -16,8 +16,8 @@ void lmdb_env_close(MDB_env *env);
  * real pids. */
 long reader_own_id(void);
 
-/* Returns true if the process that has `id` in the reader table is alive.  Sets *pid to its pid in
- * our pid namespace, or to 0 if it has none there. */
+/* Returns true if the process that has `id` in the reader table is alive.  Sets *pid to the
+ * process's pid in our pid namespace, or to 0 if the process is not visible in that namespace. */
 bool reader_find_process(MDB_env *env, long id, long *pid);
 
 /* One occupied slot of the reader table. */

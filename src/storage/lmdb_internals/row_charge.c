@@ -22,29 +22,34 @@
 
 enum {
     USABLE_BYTES = PAGE_BYTES - PAGE_HEADER_SIZE,
-    /* LMDB stores a row as a node: a header, a 2-byte offset in the page, and a byte of padding. */
+    /* The bytes that LMDB adds to each row (a "node" in its terms): the node's header, a 2-byte
+     * offset in the page, and a byte of padding. */
     NODE_OVERHEAD = NODE_HEADER_SIZE + 3,
-    /* Every appended row pays its share of an unused gap of this size at the end of its page. */
+    /* An appended row is charged for its share of the unused gap at the end of its page.  The gap
+     * is assumed to have this size. */
     SHARED_GAP_BYTES = 240,
-    /* The caller counts a lease id and a link to the key's previous change in each row of
-     * TABLE_REVISIONS.  The real row may lack both, and then be smaller by this much. */
+    /* For a row of TABLE_REVISIONS, the size that the caller passes always includes two optional
+     * fields: a lease id, and a link to the key's previous change.  The stored row is smaller by
+     * this many bytes if it lacks both. */
     OPTIONAL_BYTES = 20,
 };
 
-/* Adds the row's share of the branch pages to `bytes`, its share of the leaf pages. */
+/* Given `bytes`, the space that a row takes in leaf pages, returns that space plus the row's share
+ * of the branch pages. */
 static uint64_t with_branches(uint64_t bytes, size_t key_size)
 {
-    /* Each leaf page has one key in a branch page.  Branch pages are half full, and have parents of
-     * their own.  Even for the longest keys, all that takes at most four times the key. */
+    /* Each leaf page needs one key in a branch page.  Branch pages are only half full, and need
+     * parent pages of their own.  In total, the branch pages take at most four times the size of a
+     * key for each leaf page, even with the longest keys. */
     enum { BRANCH_FACTOR = 4 };
     uint64_t branch_bytes_per_page = BRANCH_FACTOR * (NODE_OVERHEAD + key_size);
     return bytes + howmany(bytes * branch_bytes_per_page, PAGE_BYTES);
 }
 
-/* Returns the charge of a row that is added at the end of its table, where LMDB fills each page.  A
- * full page ends with a gap that was too small for the next row.  All rows share the cost of a
- * small gap.  A row that is larger than that can cause a larger gap, and pays the difference
- * itself. */
+/* Returns the charge (the worst-case disk usage) of a row that is appended to its table.  LMDB
+ * fills such pages until the next row does not fit, which leaves a gap at the end of each page.
+ * All rows share the cost of a gap of SHARED_GAP_BYTES.  A row larger than SHARED_GAP_BYTES can
+ * cause a larger gap, so it is also charged the difference. */
 static uint64_t appended(size_t key_size, size_t value_size)
 {
     uint64_t node = NODE_OVERHEAD + key_size + value_size;
@@ -53,9 +58,10 @@ static uint64_t appended(size_t key_size, size_t value_size)
     return with_branches(howmany(with_own_gap * PAGE_BYTES, filled_per_page), key_size);
 }
 
-/* Returns the charge of a row that is inserted between others, where it may split a page.  The row
- * pays its share of the emptier of the two pages.  That page is one row short of half full, but has
- * at least one row. */
+/* Returns the charge (the most bytes that the file can grow by) for a row that is inserted between
+ * other rows.  The insertion may split a page, so the row is charged its share of the emptier of
+ * the two resulting pages.  At worst, that page is one row short of half full, but it has at least
+ * one row. */
 static uint64_t inserted(size_t key_size, size_t value_size)
 {
     uint32_t node = (uint32_t)(NODE_OVERHEAD + key_size + value_size);
@@ -64,14 +70,14 @@ static uint64_t inserted(size_t key_size, size_t value_size)
     return with_branches(howmany(node * PAGE_BYTES, filled_per_page), key_size);
 }
 
-/* Returns the charge of a large record of `size` bytes, which parts.c cuts into whole pages and a
- * remainder. */
+/* Returns the most space that a large record of `size` bytes can take in the file.  parts.c splits
+ * such a record into whole pages and a remainder. */
 static uint64_t in_parts(uint64_t size)
 {
     enum {
-        PAGES_DIVISOR = 64, /* The headers and keys of the whole pages add at most a 64th. */
-        /* The remainder is cut into small rows, which add up to a fifth: each has a key, and they
-         * may leave an eighth of their page empty. */
+        PAGES_DIVISOR = 64, /* Page headers and keys add at most 1/64 to the record's size. */
+        /* The remainder is stored in small rows, whose overhead is at most a fifth of its size:
+         * each row has a key, and an eighth of each page may stay empty. */
         REMAINDER_DIVISOR = 5,
         LAST_PART_BYTES = 32, /* The last row needs its key and header, however short it is. */
     };
@@ -86,8 +92,9 @@ uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_
     bool is_long = key_size > KEY_SEGMENT_SIZE;
     uint64_t for_links = 0;
     if (is_long) {
-        /* A long key has a link row for each segment but the last (long_keys.h).  The last row has
-         * that segment as its key, and the whole key and the value as its value. */
+        /* A long key is split into segments, with one row each (long_keys.h).  Every row but the
+         * last is a link to the next segment.  The last row's key is the last segment, and its
+         * value holds both the whole key and the real value. */
         size_t links = (key_size - 1) / KEY_SEGMENT_SIZE;
         for_links = links * inserted(KEY_PREFIX_ID_SIZE + KEY_SEGMENT_SIZE + 1, KEY_PREFIX_ID_SIZE);
         key_size = KEY_PREFIX_ID_SIZE + key_size - links * KEY_SEGMENT_SIZE;
@@ -99,7 +106,9 @@ uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_
         return for_links + row_charge(key_size, stored);
 
     uint64_t if_cut = in_parts(record) + row_charge(key_size, PARTS_ID_SIZE);
-    /* A row just above the threshold may really be below it, and a whole row can cost more. */
+    /* The caller's size may be up to OPTIONAL_BYTES too high.  So a row that seems just above
+     * STATE_WHOLE_ROW_MAX may in fact be stored whole, which can cost more than storing it in
+     * parts. */
     bool may_be_whole = key_size + stored <= STATE_WHOLE_ROW_MAX + OPTIONAL_BYTES;
     uint64_t if_whole = may_be_whole ? row_charge(key_size, STATE_WHOLE_ROW_MAX - key_size) : 0;
     return for_links + MAX(if_cut, if_whole);

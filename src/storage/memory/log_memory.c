@@ -1,6 +1,6 @@
 /* log_memory.c - the log store on a simulated disk.  It behaves like log_lmdb.c, but has no thread.
- * It writes each job during `submit`, unless a test has set the disk's flag `held` to delay the
- * jobs. */
+ * Each write job runs immediately inside `submit`, unless a test delays the jobs by setting the
+ * disk's `held` flag. */
 #include "../meta_rows.h"
 #include "../term_runs.h"
 #include "memory_disk.h"
@@ -20,7 +20,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The store reports 64 GiB as its default size, like the map of the LMDB store. */
+/* The default size that this store reports is 2^36 bytes (64 GiB), the same as the LMDB store's
+ * default map. */
 enum { DEFAULT_BYTES_LOG2 = 36 };
 
 struct log_memory {
@@ -194,7 +195,7 @@ static void log_stats_get(struct log_store *store, struct log_stats *out)
 static void log_close(struct log_store *store)
 {
     self(store)->disk->log_store = NULL;
-    /* A clean close is a crash that writes all queued jobs first. */
+    /* Close the store by simulating a crash in which all queued jobs are written first. */
     log_memory_crash(self(store), SIZE_MAX);
 }
 

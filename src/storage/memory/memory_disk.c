@@ -129,8 +129,8 @@ static int row_compare(const struct memory_row *a, const struct memory_row *b)
     return slice_compare(a->key, b->key);
 }
 
-/* libbsd's RB_GENERATE_STATIC does not compile on Linux, where its header leaves a macro that it
- * needs undefined.  So this line spells out its expansion. */
+/* This line is the expansion of libbsd's RB_GENERATE_STATIC.  That macro does not compile on Linux,
+ * because it uses another macro that libbsd's header does not define there. */
 RB_GENERATE_INTERNAL(memory_table, memory_row, node, row_compare, static __attribute__((unused)))
 
 struct memory_row *memory_table_seek(struct memory_table *table, struct slice key)

@@ -1,5 +1,5 @@
-/* memory_disk.h - the simulated disk that the three in-memory stores share.  It holds all that
- * would survive a restart. */
+/* memory_disk.h - the simulated disk that the in-memory log, state and snapshot stores share.  It
+ * holds the data that survives a restart. */
 #ifndef STORAGE_MEMORY_MEMORY_DISK_H
 #define STORAGE_MEMORY_MEMORY_DISK_H
 
@@ -74,8 +74,9 @@ struct memory_disk {
     raft_id vote;
     struct meta_put *meta;
     uint32_t n_meta;
-    /* Tests check these after a snapshot's installation: the log's last entry before it, and which
-     * of the replaced data the node asked to keep. */
+    /* Records for tests what the last snapshot installation erased.  `last` was the log's last
+     * entry before the installation.  `aside` says which of the replaced data the node asked to
+     * keep. */
     struct {
         struct raft_position last;
         struct set_aside aside;

@@ -129,7 +129,7 @@ static enum err begin(struct snapshot_memory *store, struct snapshot_job *job)
         memory_incoming_drop(disk);
         if (job->info.size == 0)
             return ERR_CORRUPT;
-        /* As in a real file, the rows cannot use the whole map.  Assume a tenth for overhead. */
+        /* Simulate LMDB's overhead: the rows may fill only nine tenths of the map. */
         bool exceeds_map = map > 0 && job->info.size > map / 10 * 9;
         if (disk->full || exceeds_map)
             return ERR_NO_SPACE;
@@ -179,8 +179,8 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
         return create_snapshot(store, job);
     case SNAPSHOT_READ:
         return read_chunk(store, job);
-    /* This store reports a snapshot as `streamed` only if the disk is full, so a temporary copy
-     * never fits. */
+    /* SNAPSHOT_SPOOL asks to copy a `streamed` snapshot to a temporary file.  This store marks a
+     * snapshot as `streamed` only when its disk is full, so there is never space for that copy. */
     case SNAPSHOT_SPOOL:
         return ERR_NO_SPACE;
     case SNAPSHOT_DROP:

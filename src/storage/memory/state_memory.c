@@ -104,8 +104,8 @@ static raft_index applied_index(struct memory_disk *disk)
     return index;
 }
 
-/* When the store is opened, this finishes the installation of a snapshot that the log's `meta` row
- * `install` asks for. */
+/* Finishes installing a snapshot if the row `install` in the log's `meta` table says that an
+ * installation is pending.  Called when the state store is opened. */
 static void finish_install(struct memory_disk *disk)
 {
     const struct meta_put *row = memory_meta_get(disk, "install");
@@ -116,8 +116,8 @@ static void finish_install(struct memory_disk *disk)
         replace_tables(disk, old);
         memory_tables_free(old);
     }
-    /* No entry may be missing between the state and the log.  A simulated disk loses no files, so
-     * only a bug can cause that. */
+    /* The log must continue the state without a gap.  A simulated disk loses no files, so a gap
+     * would be a bug. */
     ASSERT(disk->log.base <= applied_index(disk));
 }
 
@@ -129,7 +129,7 @@ static void install(struct state_memory *state)
 
 bool state_memory_write_one(struct state_memory *state)
 {
-    /* Writes wait until the open read ends, so that the read sees a single state. */
+    /* Writes wait while a read transaction is open, so that the reader sees a consistent state. */
     struct job_link *link = state->reading ? NULL : job_list_pop(&state->unwritten);
     if (link != NULL) {
         state->n_unwritten--;
@@ -310,7 +310,8 @@ static void state_close(struct state_store *store)
 {
     ASSERT(!self(store)->reading);
     self(store)->disk->state_store = NULL;
-    /* A clean close is a crash that writes all queued jobs first. */
+    /* A clean close reuses the simulated crash.  With SIZE_MAX, all queued jobs are written
+     * first. */
     state_memory_crash(self(store), SIZE_MAX);
 }
 

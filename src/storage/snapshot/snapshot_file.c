@@ -21,8 +21,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-/* A backup taken through etcd's API ends with a SHA-256 hash.  The stream itself is a multiple of
- * ROW_STREAM_ALIGNMENT long, so the remainder of the file's size reveals the hash. */
+/* A backup taken through etcd's API has a SHA-256 hash after its stream of rows.  The stream's
+ * length is a multiple of ROW_STREAM_ALIGNMENT.  So a file has the hash if its size, modulo that
+ * alignment, is ETCD_HASH_SIZE. */
 enum { ETCD_HASH_SIZE = 32 };
 
 static enum err add_row(void *arg, const struct stream_row *row)
@@ -42,8 +43,9 @@ static enum err open_stream(struct snapshot_file *file, struct verifier *verifie
     file->store = stream_view_new();
     state_stream_read(&reader, verifier, add_row, file);
     enum err err = row_decoder_feed(&reader.decoder, slice_of(file->map, size));
-    /* The stream has not ended, so its last 32 bytes were not a hash: the file is truncated.
-     * Decode them too, so that the error names the right place. */
+    /* If the row stream has not reached its end marker, the file is truncated, and the 32 bytes
+     * that were held back as a hash are really data.  Decode them too, so that the error reports
+     * the right position. */
     if (err == OK && size < file->map_bytes && !reader.decoder.ended)
         err = row_decoder_feed(&reader.decoder, slice_of((char *)file->map + size, ETCD_HASH_SIZE));
     err = state_stream_end(&reader, err);

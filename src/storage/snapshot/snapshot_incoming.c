@@ -1,10 +1,10 @@
 /* snapshot_incoming.c - verifies each block of a snapshot as it arrives, and appends its rows to a
  * new state file.
  *
- * A transfer can resume after a restart, although its offset is not recorded.  Each commit ends at
- * the end of a block, and equal rows always encode to equal bytes.  So the new process encodes the
- * stored rows again, which gives the offset.  The checksum of the next block depends on all earlier
- * blocks, and so proves that the crash has changed no row. */
+ * A transfer can resume after a restart, although its byte offset is not recorded.  The restarted
+ * process finds the offset by encoding the stored rows again.  This works because each LMDB commit
+ * ends at a block boundary, and equal rows always encode to equal bytes.  The checksum of the next
+ * block depends on all earlier blocks, so a match proves that the crash has changed no row. */
 #include "snapshot_incoming.h"
 #include "../crash_point.h"
 #include "../files.h"
@@ -56,8 +56,8 @@ enum err incoming_abort(struct incoming *in)
      * gradually. */
     int fd = open_data(in);
     int code = 0;
-    /* Remove the file `info` first.  If a crash interrupts the removal, a start ignores data
-     * without `info`. */
+    /* Remove the file `info` first.  If a crash interrupts the removal, the next start finds no
+     * `info`, and ignores the remaining files. */
     files_remove(&code, in->directory->path, INCOMING_DIRECTORY "/info");
     files_remove_environment(&code, in->directory->path, INCOMING_DIRECTORY);
     if (fd >= 0)
@@ -81,16 +81,16 @@ static enum err replay_piece(void *arg, struct slice piece, const struct stream_
 {
     struct incoming *in = arg;
     if (first == NULL && in->size > 0 && !in->progress.verified) {
-        /* This is the trailer that our own encoder adds after the stored rows.  Skip it, because
-         * the sender may have more rows. */
+        /* To resume a transfer, the rows received so far are encoded again, and the encoder ends
+         * them with a trailer.  Skip that trailer, because the sender may have more rows. */
         return OK;
     }
     in->size += piece.size;
     return row_decoder_feed(&in->reader.decoder, piece);
 }
 
-/* Tries to resume a transfer of the same snapshot from the rows that are already in its file.
- * Returns false if nothing usable is there. */
+/* Tries to resume an interrupted transfer of the job's snapshot, by reusing the rows that are
+ * already in the incoming file.  Returns false if that file has nothing usable. */
 static bool resume(struct incoming *in, const struct snapshot_job *job)
 {
     char file[ENV_PATH_MAX];
@@ -117,12 +117,12 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     return err == OK && in->size <= job->info.size;
 }
 
-/* Gives up the current state to make space for the snapshot, if the job allows that and the
- * snapshot then fits.  Returns false if the state stays.
+/* Discards the current state to make space for the snapshot, if the job allows that and the
+ * snapshot would then fit.  Returns false if the state is kept.
  *
- * The data file is renamed and not deleted.  That needs no disk space, and in one atomic step tells
- * the next start that the state was discarded and not damaged.  That start frees the blocks,
- * because this process still reads them. */
+ * The data file is renamed instead of deleted.  The rename is atomic, needs no disk space, and
+ * tells the next startup that the state was discarded rather than damaged.  The file's blocks are
+ * freed only at that startup, because this process still reads the file. */
 static bool discard_state(const struct incoming *in, const struct snapshot_job *job,
                           uint64_t needed, uint64_t map)
 {
@@ -135,9 +135,9 @@ static bool discard_state(const struct incoming *in, const struct snapshot_job *
            rename(file, discarded) == 0;
 }
 
-/* Checks that the disk and the map have space for the snapshot.  An LMDB file never shrinks, so a
- * state that has filled the disk may have to be discarded first.  In that case the process exits,
- * and fetches the snapshot after its restart. */
+/* Checks that the snapshot fits on the disk and in LMDB's map.  An LMDB file never shrinks, so if
+ * the current state has filled the disk, it may have to be discarded first.  In that case the
+ * process exits, and fetches the snapshot after its restart. */
 static enum err check_space(const struct incoming *in, const struct snapshot_job *job)
 {
     const struct snapshot_info *info = &job->info;
@@ -225,9 +225,9 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
     return err == OK ? OK : discard(in, state_stream_end(&in->reader, err), in->verifier.fault);
 }
 
-/* Lets the state machine load the received state.  It opens the folder in the same way as the
- * installation will.  That creates lock.mdb now, so the installation cannot fail for lack of space
- * for it. */
+/* Checks that the state machine can load the received state.  The function opens the snapshot's
+ * folder just as the later installation will.  This creates lock.mdb now, so the installation
+ * cannot fail for lack of space for that file. */
 static enum err try_loading(struct incoming *in)
 {
     char path[ENV_PATH_MAX], message[STORAGE_MESSAGE_MAX];

@@ -43,7 +43,7 @@ struct task {
 
 struct snapshot_lmdb {
     struct snapshot_store base;
-    /* The state store, which only the event loop may use.  This store does not own it. */
+    /* A borrowed pointer to the state store.  Only the event loop's thread may use it. */
     struct state_store *state;
     struct writer *writer;
     atomic_bool closing; /* Setting this flag cancels the running job and all queued jobs. */
@@ -78,7 +78,8 @@ enum {
     /* The scrub works for at least this long between two pauses. */
     SLICE_US = 2000,
     PAUSE_TIMES = 4, /* A pause is this many times as long as the work before it. */
-    /* One pause is at most this long, because a newly submitted job waits for its end. */
+    /* The limit on a single pause.  A job that is submitted during a pause has to wait until the
+     * pause ends. */
     PAUSE_MAX_US = 200 * 1000,
     /* Once its pauses add up to this time, the scrub continues at full speed. */
     PAUSES_MAX_US = 60 * 1000 * 1000,
@@ -131,7 +132,8 @@ static enum err work_on_outgoing(struct snapshot_lmdb *store, struct task *task)
     struct snapshot_job *job = task->job;
     bool is_new = job->type == SNAPSHOT_COPY;
     struct slot *slot = store->slots, *end = slot + SNAPSHOT_FILES_MAX;
-    uint64_t number = is_new ? 0 : job->file; /* A new snapshot needs a free slot, which has 0. */
+    /* For a new snapshot, search for a free slot, whose `number` is 0. */
+    uint64_t number = is_new ? 0 : job->file;
     while (slot < end && slot->number != number)
         slot++;
     if (is_new) {
@@ -156,8 +158,8 @@ static enum err work_on_outgoing(struct snapshot_lmdb *store, struct task *task)
     return OK;
 }
 
-/* Defragments the state by making an outgoing snapshot, and receiving it as the incoming snapshot.
- * Receiving packs the rows into full pages. */
+/* Defragments the state by copying it through the snapshot code: this node makes a snapshot, and
+ * receives that snapshot itself.  The receiving code packs the rows into full pages. */
 static enum err rewrite_state(struct incoming *in, struct task *task)
 {
     struct snapshot_job *job = task->job, copy = { 0 };
@@ -244,9 +246,9 @@ static void snapshot_submit(struct snapshot_store *base, struct snapshot_job *jo
     writer_submit(store->writer, &task->link);
 }
 
-/* Frees the task, and returns its job, which belongs to the submitter.  It releases the bytes of a
- * SNAPSHOT_WRITE.  If the store is closing, it also releases those of a SNAPSHOT_READ, which the
- * submitter will never get. */
+/* Frees the task, and returns its job, which belongs to the submitter.  Releases `job->bytes` of a
+ * SNAPSHOT_WRITE.  If the store is closing, also releases `job->bytes` of a SNAPSHOT_READ, because
+ * the submitter will never receive the result. */
 static struct snapshot_job *end_task(struct job_link *link, bool is_closing)
 {
     struct snapshot_job *job = ((struct task *)link)->job;

@@ -1,10 +1,10 @@
-/* snapshot_outgoing.c - serves a snapshot directly from an LMDB read transaction, so that it needs
- * no disk space.
+/* snapshot_outgoing.c - serves a snapshot directly from an LMDB read transaction, so that the
+ * snapshot needs no disk space.
  *
- * The snapshot is a stream of pieces: a header, blocks of rows, and a trailer (row_stream.h).  A
- * first scan verifies the rows, computes the size and the checksum to announce, and notes the
- * offset and the first key of each block.  A later read encodes the blocks that it needs again,
- * from those keys on. */
+ * The snapshot is a stream of pieces: a header, blocks of rows, and a trailer (row_stream.h).  When
+ * the snapshot is created, a scan verifies all rows, and computes the size and the checksum to
+ * announce.  The scan also notes the offset and the first key of each block.  When a block is read
+ * later, it is encoded again, starting from its first key. */
 #include "snapshot_outgoing.h"
 
 #include "../crash_point.h"
@@ -35,18 +35,18 @@
 #include <sys/param.h>
 
 enum {
-    /* Keep several encoded blocks.  Receivers read at different offsets, and one block may be
-     * larger than one read. */
+    /* How many encoded blocks are cached.  One is not enough, because receivers read at different
+     * offsets, and a receiver may need several reads for one block. */
     CACHED_BLOCKS = 4,
     /* A temporary copy of the snapshot may take only a quarter of the free disk space, because
      * writes need the rest. */
     SPOOL_SPACE_PART = 4,
 };
 
-/* One piece of the stream: its header, a block of rows, or its trailer. */
+/* One piece of the snapshot's byte stream: the header, a block of rows, or the trailer. */
 struct piece {
-    /* The place of the piece in the stream, and the seed of its checksum, which is the checksum of
-     * the previous piece. */
+    /* `offset` and `size` locate the piece in the stream.  `seed` is the previous piece's checksum,
+     * which seeds this piece's checksum. */
     uint64_t offset, size, seed;
     /* The table of the block's first row, or STATE_TABLES for the header and the trailer. */
     unsigned table;
@@ -107,8 +107,9 @@ enum err outgoing_new(struct state_env *state, struct snapshot_job *job, struct 
     if (err == OK)
         err = verifier_compare(&verifier);
     if (err == OK && verifier_load(&verifier, out->view) != OK) {
-        /* ERR_CORRUPT would restart the node for a repair.  But the checksums match, so that start
-         * would find no damage to repair. */
+        /* The checksums match, but the state machine cannot load the data.  Do not return
+         * ERR_CORRUPT, which would restart the node for a repair: the check at startup would find
+         * no damage. */
         err = ERR_IO;
     }
     job->info = verifier.info;
@@ -156,8 +157,9 @@ static enum err encode_row(void *encoder, const struct stream_row *row)
     return row_encoder_add(encoder, row);
 }
 
-/* Encodes the block that `piece` describes, or finds it in the cache.  Returns NULL if its rows
- * cannot be read, or differ from those of the first scan. */
+/* Returns the encoded block of rows that `piece` describes, from the cache if possible.  Returns
+ * NULL if the rows cannot be read, or differ from those that were scanned when the snapshot was
+ * created. */
 static const struct block *encode_block(struct outgoing *out, const struct piece *piece)
 {
     for (size_t i = 0; i < CACHED_BLOCKS; i++)

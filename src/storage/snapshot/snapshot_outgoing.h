@@ -13,14 +13,17 @@ struct state_env;
 
 struct outgoing;
 
-/* These functions carry out the jobs SNAPSHOT_COPY, SNAPSHOT_READ and SNAPSHOT_SPOOL.  `path` is
- * the data directory. */
+/* These three functions carry out the jobs in snapshot_store.h.  outgoing_new creates a snapshot of
+ * the state (SNAPSHOT_COPY).  outgoing_read reads a chunk of the snapshot (SNAPSHOT_READ).
+ * outgoing_spool moves the snapshot to a temporary file (SNAPSHOT_SPOOL); `path` is the data
+ * directory. */
 MUST_CHECK enum err outgoing_new(struct state_env *state, struct snapshot_job *job,
                                  struct outgoing **out);
 MUST_CHECK enum err outgoing_read(struct outgoing *out, struct snapshot_job *job);
 MUST_CHECK enum err outgoing_spool(struct outgoing *out, const char *path);
-/* Sets *bytes to the snapshot's bytes from `offset` to the end of the block that contains it.  They
- * are valid until the next call.  Do not call this after outgoing_spool has succeeded. */
+/* Sets *bytes to the part of the snapshot from `offset` to the end of the block that contains
+ * `offset`.  The bytes are valid until the next call.  Do not call this after outgoing_spool has
+ * moved the snapshot to a temporary file. */
 MUST_CHECK enum err outgoing_peek(struct outgoing *out, uint64_t offset, struct slice *bytes);
 /* Frees the snapshot, and releases its read transaction or its temporary file.  `out` may be
  * NULL. */

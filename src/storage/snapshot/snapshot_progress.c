@@ -28,8 +28,8 @@ static size_t print(const struct snapshot_progress *progress, char out[INFO_TEXT
                             progress->verified);
 }
 
-/* Parses the file's text.  To reject any deviation, it prints the result again and requires the
- * same text. */
+/* Parses the text of the progress file into `*out`.  To be strict about the format, it formats the
+ * parsed values again, and returns false unless that reproduces `text`. */
 static bool parse(const char *text, struct snapshot_progress *out)
 {
     char again[INFO_TEXT_MAX];

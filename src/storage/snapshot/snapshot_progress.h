@@ -6,7 +6,7 @@
 #include <holdfast/snapshot_info.h>
 
 #define INCOMING_DIRECTORY "snapshot.incoming"
-/* The number changes together with that in STATE_FORMAT. */
+/* Keep this version number equal to the one in STATE_FORMAT (formats.h). */
 #define SNAPSHOT_INFO_FORMAT "holdfast-snapshot 9"
 
 struct snapshot_progress {

@@ -1,10 +1,10 @@
 /* snapshot_swap.c - replaces the state by a verified snapshot.  A crash at any point leaves the old
  * state or the new one, and the log says which one is valid.
  *
- * Before the swap, one transaction of the log stores the `meta` row `install`, with the snapshot's
- * "<index> <term>".  The same transaction removes entries that the old state would need.  So
- * whenever a start finds the state's applied index below the index in `install`, it must complete
- * the swap. */
+ * Before the swap, a transaction on the log store writes the snapshot's "<index> <term>" to the
+ * `meta` row `install`.  That transaction also removes log entries that the old state would need,
+ * so there is no way back.  If the node starts and its state's applied index is below the index in
+ * `install`, it must complete the swap. */
 #include "snapshot_swap.h"
 
 #include "../crash_point.h"
@@ -35,8 +35,8 @@ const char *set_aside_folder(unsigned slot)
     return names[slot];
 }
 
-/* A state that a snapshot replaces may be kept in a folder, for the operator.  This returns the
- * first unused name for such a folder, or the last name if all are in use. */
+/* Returns the name of a folder in which to keep the old state for the operator when a snapshot
+ * replaces it.  This is the first unused name, or the last name if all are in use. */
 static const char *free_folder(const char *path)
 {
     unsigned slot = 0;
@@ -69,10 +69,12 @@ static void log_set_aside(const char *path)
                       set_aside_folder(slot), path);
 }
 
-/* The folder `set-aside.new` exists if the node must keep the data that a snapshot replaces, and
- * already has the log entries.  This function moves the replaced state there too, gives the folder
- * its final name, and returns true.  If no state was replaced, the process crashed before the
- * installation began.  The node's log then still has the entries, so the folder is removed. */
+/* Finishes saving the data that a snapshot replaces.  If that data must be kept, the folder
+ * `set-aside.new` exists, and already holds the old log entries.  This function moves the old state
+ * into the folder, gives the folder its final name, and returns true.
+ *
+ * If there is no old state to move, the process crashed before the installation began.  The node's
+ * log then still has the entries, so the folder is removed. */
 static bool finish_setting_aside(int *code, const char *path)
 {
     static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;
@@ -96,7 +98,7 @@ int swap_in(const char *path)
 {
     int code = 0;
     if (files_exist(path, STATE_DIRECTORY)) {
-        /* An earlier installation may have left `state.old` behind. */
+        /* Remove any `state.old` that an earlier snapshot installation has left behind. */
         files_remove_environment(&code, path, OLD_STATE_DIRECTORY);
         files_move(&code, path, STATE_DIRECTORY, OLD_STATE_DIRECTORY);
         files_sync(&code, path, ".");
@@ -129,8 +131,8 @@ static bool parse_install(const char *text, raft_index *index)
     return text[size] != '\0' && text_read_number(slice_of(text, size), index);
 }
 
-/* Reads the applied index from the state in the folder `<path>/<name>`, and also its incarnation:
- * the random id of the data directory that created it. */
+/* Reads two values from the state in the folder `<path>/<name>`: its applied index, and its
+ * incarnation, which is the random id of the data directory in which the state was created. */
 static enum err read_state(const char *path, const char *name, raft_index *applied,
                            char incarnation[META_TEXT_MAX], char *message)
 {
@@ -146,8 +148,9 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
     return err;
 }
 
-/* Checks that the incoming snapshot is the one that the log waits for: it has been verified, has
- * the index `install`, and was received by this data directory, whose id is `incarnation`. */
+/* Checks that the incoming snapshot is the one whose installation the log has recorded.  The
+ * snapshot must be verified, must end at the index `install`, and must have been received by this
+ * data directory, whose id is `incarnation`. */
 static enum err check_incoming(const char *path, raft_index install, const char *incarnation,
                                char *message)
 {
@@ -199,8 +202,9 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
     return OK;
 }
 
-/* Removes an incoming snapshot that is not newer than the state, as an interrupted defragmentation
- * leaves one.  It is useless, may be large, and may still hold values that have been deleted. */
+/* Removes an incoming snapshot if it is not newer than the state.  An interrupted defragmentation
+ * leaves such a snapshot behind.  The snapshot is useless, may be large, and may still hold values
+ * that have since been deleted. */
 static void remove_outdated(int *code, const char *path, raft_index applied)
 {
     struct snapshot_progress progress;
@@ -235,7 +239,7 @@ enum err swap_recover(const char *path, bool has_state, const struct identity *i
     if (code != 0)
         return storage_fail_code(message, code,
                                  "remove the leftovers of a snapshot's installation in", path);
-    /* The entries between the state's applied index and the log's first entry are lost. */
+    /* If the log begins after the state's applied index, the entries in between are lost. */
     if (base > applied)
         return storage_fail(message, ERR_CORRUPT,
                             "the log in %.200s begins after entry %" PRIu64 ", but the state "

@@ -1,5 +1,5 @@
-/* state_stream.c - connects the encoder and the decoder of snapshots (row_stream.h) with a state
- * store and the verifier. */
+/* state_stream.c - encodes a state store as a snapshot stream (row_stream.h), and decodes and
+ * verifies such streams. */
 #include "state_stream.h"
 
 #include "../format_version.h"

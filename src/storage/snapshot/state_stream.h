@@ -13,13 +13,14 @@
 MUST_CHECK enum err state_stream_scan(struct state_store *store, const struct stream_row *from,
                                       stream_row_fn *fn, void *arg);
 /* Encodes the whole state with `encoder`, and frees the encoder's buffers.  `space` is the disk
- * space that the stream's header announces.  It also passes each row to `verifier` and fills in
- * verifier->info, but leaves verifier_compare to the caller. */
+ * space that a receiver needs, and goes into the stream's header.  The function also passes each
+ * row to `verifier`, and fills in verifier->info.  The caller must call verifier_compare itself. */
 MUST_CHECK enum err state_stream_write(struct state_store *store, uint64_t space,
                                        struct verifier *verifier, struct row_encoder *encoder);
 
-/* Decodes and verifies a stream.  After state_stream_read, pass the bytes to row_decoder_feed with
- * `decoder`.  At the end, free `decoder.stream` with row_stream_fini. */
+/* Decodes and verifies a snapshot stream.  Initialize the struct with state_stream_read, and then
+ * feed the stream's bytes to `decoder` with row_decoder_feed.  At the end, free `decoder.stream`
+ * with row_stream_fini. */
 struct stream_reader {
     struct row_decoder decoder;
     struct verifier *verifier;

@@ -26,7 +26,8 @@ struct stream_view {
 struct state_cursor {
     const struct runs *runs;
     size_t next_run;
-    struct slice rest;     /* The rows of the current run that come after `row`. */
+    /* The bytes that follow `row` in the current run (a group of adjacent rows). */
+    struct slice rest;
     struct stream_row row; /* The current row.  Its key is empty if the cursor is not on a row. */
 };
 
@@ -54,8 +55,9 @@ static bool advance(struct state_cursor *cursor)
     return row_stream_next(&cursor->rest, &cursor->row);
 }
 
-/* Moves to the next row, and returns true if its key is below `key`, or equal to `key` with
- * `inclusive`.  An empty `key` lies after all rows with `inclusive`, and otherwise before them. */
+/* Moves to the next row.  Returns true if that row's key is below `key`, or if it equals `key` and
+ * `inclusive` is set.  An empty `key` counts as above all rows if `inclusive` is set, and otherwise
+ * as below all rows. */
 static bool advance_below(struct state_cursor *cursor, struct slice key, bool inclusive)
 {
     if (!advance(cursor))
@@ -66,8 +68,8 @@ static bool advance_below(struct state_cursor *cursor, struct slice key, bool in
     return inclusive ? order <= 0 : order < 0;
 }
 
-/* Moves to the last row whose key is below `key`, or equal to `key` with `inclusive`.  If there is
- * no such row, the cursor stays before the first row. */
+/* Moves the cursor to the last row whose key is below `key`, or at most `key` if `inclusive` is
+ * true.  If there is no such row, the cursor is left before the first row. */
 static void move_below(struct state_cursor *cursor, struct slice key, bool inclusive)
 {
     *cursor = (struct state_cursor){ .runs = cursor->runs };

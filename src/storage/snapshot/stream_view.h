@@ -8,8 +8,9 @@
 struct stream_row;
 
 struct state_store *stream_view_new(void);
-/* Adds the next row to the store `view`, which keeps only a pointer to it.  So the row must point
- * into the mapped file, as it does if the decoder was fed the whole file in one call. */
+/* Adds the next row of the backup file to the store `view`.  The store does not copy the row's
+ * bytes, so they must lie in the mapped file.  To ensure that, feed the whole file to the row
+ * decoder in one call. */
 enum err stream_view_add(void *view, const struct stream_row *row);
 
 #endif

@@ -36,7 +36,8 @@ static bool is(struct slice key, const char *name)
     return slice_equal(key, slice_text(name));
 }
 
-/* `out` is zeroed, so the copy needs no NUL of its own.  Returns false if `text` is too long. */
+/* Copies `text` to `out`, or returns false if it is too long.  No NUL is written, so `out` must
+ * already be zeroed. */
 static bool copy_text(struct slice text, char out[META_TEXT_MAX])
 {
     if (text.size >= META_TEXT_MAX)
@@ -207,7 +208,8 @@ enum err verify_pages(struct verifier *verifier, int fd)
         return FAULT(verifier, err, "cannot be read after its first %s: %s",
                      COUNTED(verifier->keys, "key"),
                      err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
-    /* If the file has all our databases, a missing row `format` is among the damaged rows. */
+    /* The row "format" was not found, but the file has all our databases and some damaged rows.
+     * Assume that "format" is one of those rows, and report the damage. */
     if (verifier->format[0] == '\0' && verifier->damaged_rows > 0 &&
         scan.n_tables == STATE_DATABASES)
         return verifier_compare(verifier);
@@ -226,8 +228,8 @@ enum err verify_pages(struct verifier *verifier, int fd)
 enum err verifier_load(struct verifier *verifier, struct state_store *store)
 {
     enum err err = verifier->checks != NULL ? verifier->checks->load(store) : OK;
-    /* All checksums have matched by now, so the rows were written wrongly and not damaged on the
-     * disk. */
+    /* All checksums have already matched.  So ERR_CORRUPT here means that the rows were wrong when
+     * they were written, and not that the disk has damaged them. */
     if (err == ERR_CORRUPT)
         return FAULT(verifier, err, "cannot be loaded: its rows are malformed or inconsistent");
     return err == OK ? OK : FAULT(verifier, err, "cannot be loaded: %s", err_text(err));

@@ -8,14 +8,16 @@
 
 struct verifier;
 
-/* Formats the verifier's `fault`, and returns `err`. */
+/* Writes a printf-style message to verifier->fault, and returns `err`. */
 #define FAULT(verifier, err, ...) storage_fail((verifier)->fault, err, __VA_ARGS__)
 
-/* Runs the verifier on all pages and rows of the LMDB data file `fd`, and compares the totals.  It
- * does not let the state machine load the state. */
+/* Runs the verifier on all pages and rows of the LMDB data file `fd`, and checks that the rows add
+ * up to the totals that the state records.  It does not test whether the state machine can load the
+ * state. */
 MUST_CHECK enum err verify_pages(struct verifier *verifier, int fd);
-/* Checks that this program supports `format`, and the cluster version that the verifier has found
- * in the rows.  If not, sets verifier->unsupported and returns ERR_CORRUPT. */
+/* Checks that this program supports both the storage format `format` and the cluster version that
+ * the verifier has found in the rows.  If not, sets `verifier->unsupported` and returns
+ * ERR_CORRUPT. */
 MUST_CHECK enum err verify_format(struct verifier *verifier, const char *format);
 
 #endif

@@ -75,7 +75,7 @@ static EVP_PKEY *read_key(const char *path, char *why)
     return key;
 }
 
-/* Writes the contents of a memory BIO to a file, and frees the BIO even on failure.  An may_exist
+/* Writes the contents of a memory BIO to a file, and frees the BIO even on failure.  An existing
  * file is an error unless `replace` is true. */
 static bool write_bio(const char *path, BIO *bio, unsigned mode, bool replace, char *why)
 {
@@ -252,9 +252,9 @@ int cert_init(const struct cert_options *options, const char *dir)
 
 /* ---- `holdfast cert issue` signs a certificate for a node or a client */
 
-/* Collects the hosts of the new certificate from argv, which holds NAME and then each HOST.  With
+/* Collects the host names for the new certificate.  argv holds the arguments NAME [HOST...].  With
  * --renew, the hosts of the old certificate `crt` are kept too.  A certificate with at least one
- * HOST is for a node. */
+ * host is a node certificate. */
 static bool read_names(const struct cert_options *options, int argc, char **argv, const char *crt,
                        struct cert_names *names, char *why)
 {

@@ -1,5 +1,6 @@
-/* directory_check.c - prints the advice for a damaged data directory only once, and prepares the
- * finding that is printed if a damaged page crashes LMDB. */
+/* directory_check.c - helpers for doctor's checks of a data directory.  They ensure that the repair
+ * advice is printed only once, and prepare the message to print in case a damaged page crashes
+ * LMDB. */
 #include "directory_check.h"
 
 #include "../offline.h"

@@ -1,4 +1,4 @@
-/* directory_check.h - the state that the checks of `holdfast doctor --data-dir` share.
+/* directory_check.h - the context that all checks of `holdfast doctor --data-dir` share.
  * doctor_directory.c fills it in, and passes it to the checks of the metadata, the log and the
  * state. */
 #ifndef TOOLS_DOCTOR_DIRECTORY_CHECK_H
@@ -16,10 +16,11 @@ struct directory_check {
     struct report *report;
     char path[OPTION_PATH_MAX];
     struct directory_scan directory;
-    /* Each of these is NULL if its file is missing or cannot be opened. */
+    /* The open log and state.  Each is NULL if its file is missing or cannot be opened. */
     struct readonly *log, *state;
     /* The index and the term of the last entry that the node has dropped from the start of its log.
-     * They are read before `applied`. */
+     * They must be read before `applied`, or a running node could seem to have a gap between its
+     * state and its log. */
     uint64_t base, base_term;
     uint64_t applied;   /* The index of the last log entry that the state's file includes. */
     bool applied_known; /* False if the state cannot be read. */

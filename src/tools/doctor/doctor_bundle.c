@@ -38,8 +38,8 @@ bool bundle_open(struct bundle *bundle, const char *path)
     return true;
 }
 
-/* Fetches the JSON document at `path` from a node, and adds it to `out` under that name.  If the
- * request fails, it adds the error message instead. */
+/* Fetches the JSON document at `path` from a node, and adds it to `out` as a member named `path`.
+ * If the request fails, adds the error message instead. */
 static void add_document(struct json *out, struct holdfast *db, const char *path,
                          const struct holdfast_call *call)
 {

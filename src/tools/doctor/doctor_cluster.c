@@ -1,9 +1,9 @@
 /* doctor_cluster.c - runs `holdfast doctor` against a live cluster.
  *
- * It asks each node for its /status, and one node for the list of members (/cluster/info), and
- * stores the responses in a struct observed_cluster.  One such round is a sample.  If the sample
- * looks like a passing state, such as an election, it waits and samples again.  Then
- * doctor_diagnose.c turns the last sample into findings. */
+ * Doctor asks each node for its /status, and one node for the list of members (/cluster/info).  It
+ * stores the responses in a struct observed_cluster, called a sample.  If the sample shows a
+ * transient state, such as an election, doctor waits and takes another.  Then doctor_diagnose.c
+ * turns the last sample into findings. */
 #include <holdfast/api.h>
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
@@ -251,8 +251,9 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
     cJSON_Delete(json);
 }
 
-/* Reads from a node's /status the survivors: members of an earlier cluster whose other members were
- * replaced by a new cluster.  Adds those to `cluster` that no other node has listed yet. */
+/* Reads the list "survivors" from a node's /status, and adds the entries that `cluster` does not
+ * have yet.  A survivor is a remaining member of an earlier cluster, whose other members have been
+ * replaced by a new cluster. */
 static void read_survivors(struct holdfast_bytes bytes, struct observed_node *node,
                            struct observed_cluster *cluster)
 {
@@ -305,8 +306,8 @@ static void query_node(struct holdfast *db, const char *url, struct observed_clu
         out->nodes[out->n_nodes++] = node;
 }
 
-/* Fetches /cluster/info from the node at the URL `node`, or from any node if that is NULL.  If that
- * node reaches the leader, the response includes each member's health and lag. */
+/* Fetches /cluster/info from the URL `node`, or from any node if `node` is NULL.  The response
+ * includes each member's health and lag if the answering node can reach the leader. */
 static void query_members(struct holdfast *db, const char *node, struct observed_cluster *out)
 {
     const struct holdfast_call call = { .size = sizeof call, .node = node };
@@ -326,8 +327,8 @@ static void query_members(struct holdfast *db, const char *node, struct observed
 }
 
 /* The endpoints may lead to nodes of several clusters, for example if one node has lost its disk
- * and started anew.  The node that happened to answer first may be the wrong one.  So ask each
- * cluster for its members, and keep in *out the cluster that doctor_prefers. */
+ * and started anew.  The first node to answer may belong to the wrong cluster.  So ask each cluster
+ * for its members, choose the best one with doctor_prefers, and leave it in *out. */
 static void choose_cluster(struct holdfast *db, struct observed_cluster *out)
 {
     struct observed_cluster *other = memory_new(sizeof *other);

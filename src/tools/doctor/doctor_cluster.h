@@ -17,7 +17,8 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
  * of the node's clock is estimated. */
 bool doctor_read_status(struct holdfast_bytes json, uint64_t before_ms, uint64_t after_ms,
                         struct observed_node *out);
-/* Parses a response of /cluster/info into *out.  It replaces the members, and keeps the nodes. */
+/* Parses a response of /cluster/info into *out.  This replaces `out->members`, and leaves
+ * `out->nodes` unchanged. */
 void doctor_read_info(struct holdfast_bytes json, struct observed_cluster *out);
 
 #endif

@@ -47,8 +47,8 @@ static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
     return false;
 }
 
-/* Returns true if the leader reaches `member`.  If no leader has reported, it returns true if the
- * member has answered doctor, or a node that is forming the cluster. */
+/* Returns true if the leader can reach `member`.  Without a report from a leader, the member counts
+ * as reachable if it has answered either doctor or a node that is still forming the cluster. */
 static bool is_reachable(const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
@@ -58,10 +58,12 @@ static bool is_reachable(const struct observed_cluster *cluster,
     return member->health != HEALTH_DOWN;
 }
 
-/* Returns a node's report that it cannot connect to `member`, or NULL if there is none.  *from is
- * set to the reporting node, preferably the leader.  If `calls_back` is true, it finds only
- * failures where the member connects in the other direction instead, and otherwise only those where
- * it does not. */
+/* Finds a node that cannot connect to `member`, preferably the leader.  Returns that node's report
+ * of the failure and sets *from to the node, or returns NULL if there is none.
+ *
+ * A link can work despite such a failure, if the member has connected to the node instead.  If
+ * `calls_back` is true, only those links are searched.  If it is false, only the other links
+ * are. */
 static const struct observed_link *failed_link(const struct observed_cluster *cluster,
                                                const struct observed_member *member,
                                                bool calls_back, const struct observed_node **from)
@@ -106,9 +108,9 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
 
 /* ---- Choosing the cluster to diagnose, if nodes of several clusters respond */
 
-/* Returns true if the cluster with the id `id` has the same initial members as `cluster`, but was
- * started empty while `cluster` was restored from a backup.  This shows in the ids: without a
- * restore, a cluster's id is just the hash of its initial members. */
+/* Returns true if `cluster` was restored from a backup, while the cluster `id` was started empty
+ * with the same initial members.  The id alone shows this, because a cluster that starts empty has
+ * the plain hash of its initial members as its id. */
 static bool lacks_backup(const struct observed_cluster *cluster, const char *id)
 {
     raft_id ids[MEMBERS_MAX];
@@ -144,8 +146,9 @@ static struct lineage lineage_of(const struct observed_cluster *cluster)
     return first_node(cluster) != NULL ? first_node(cluster)->lineage : (struct lineage){ 0 };
 }
 
-/* Returns a score that is higher the more likely the user means `cluster` rather than `other`.
- * Each criterion has its own bits, and a higher bit outweighs all lower ones. */
+/* Returns a score for how likely it is that the user wants to diagnose `cluster` rather than
+ * `other`.  Each criterion has its own bits in the score, so it outweighs all criteria with lower
+ * bits. */
 static unsigned weight(const struct observed_cluster *cluster, const struct observed_cluster *other)
 {
     enum {
@@ -186,9 +189,9 @@ static bool is_its_address(const struct observed_node *node, const struct observ
 }
 
 /* Returns true if `node` belongs to another cluster, and runs in place of the unreachable `member`.
- * That happens when a member is restarted with an empty directory.  The two are matched by HTTP
- * address, or else by id: a member that never ran has announced no HTTP address, but its id is a
- * hash of its Raft address. */
+ * That happens when a member is restarted with an empty directory.  The node is matched to the
+ * member by HTTP address or by id.  The id is needed for a member that never ran: it has announced
+ * no HTTP address, but its id is a hash of its Raft address. */
 static bool is_in_place_of(const struct observed_cluster *cluster, const struct observed_node *node,
                            const struct observed_member *member)
 {
@@ -279,9 +282,10 @@ static void advise_link(const struct observed_link *link, char *out, size_t size
         snprintf(out, size, "check its log and the network between the nodes");
 }
 
-/* Reports a member that another node cannot connect to, but which connects to that node instead, so
- * that their link works.  This is only a note if NAT or a firewall may be the cause, because that
- * can be intended.  A failed name lookup or TLS handshake is a mistake, and gets a warning. */
+/* Reports a one-way link: a node cannot connect to `member`, but their link works because the
+ * member connects to the node.  If NAT or a firewall may be the cause, the finding is only a note,
+ * because that setup can be intended.  A failed name lookup or TLS handshake is a configuration
+ * mistake, and gets a warning. */
 static void check_one_way(struct report *report, const struct observed_cluster *cluster,
                           const struct observed_member *member)
 {
@@ -298,9 +302,10 @@ static void check_one_way(struct report *report, const struct observed_cluster *
                    node_label(from), link->raft_addr, link->why);
 }
 
-/* Reports that another node cannot connect to `member`, and returns true if it has reported that.
- * `responds` says whether the member answers doctor.  If it does not, it is probably down and a
- * failed connection is expected.  Then only errors of configuration are reported. */
+/* Reports a problem if another node cannot connect to `member`, and returns true if a problem was
+ * reported.  `responds` says whether the member answers doctor itself.  A member that does not
+ * answer is probably down, so failed connections to it are reported only if they point to a
+ * configuration error. */
 static bool check_links(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_member *member, bool responds)
 {
@@ -426,13 +431,14 @@ static bool is_at(const struct observed_node *node, const struct observed_member
 {
     if (node->responds)
         return strcmp(node->id, member->id) == 0;
-    /* A member that has never started has announced no HTTP address, so any silent node may be that
-     * member. */
+    /* A member that has never started has announced no HTTP address, so it could be any of the
+     * nodes that do not respond. */
     return member->http_addr[0] == '\0' || is_its_address(node, member);
 }
 
-/* Returns a responding node whose cluster has formed, and was recovered or restored from the
- * cluster of `node`.  Returns NULL if there is none. */
+/* Looks for a newer cluster that was recovered or restored from the cluster of `node`.  Returns a
+ * node of the newer cluster that responds and has finished bootstrapping, or NULL if there is
+ * none. */
 static const struct observed_node *successor_of(const struct observed_cluster *cluster,
                                                 const struct observed_node *node)
 {
@@ -501,9 +507,10 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
 
 /* ---- Checking the leader and the quorum */
 
-/* Reports a new cluster that is still waiting for its initial members.  If some cannot start, the
- * advice is to start one node alone and let the others join it.  That must be the running node with
- * the lowest address, because the nodes' logs give the same advice. */
+/* Reports a new cluster that is still waiting for its initial members.  If some members cannot
+ * start, the advice is to start one node alone and let the others join it.  The advice picks the
+ * running node with the lowest address, to agree with the advice that the nodes write to their
+ * logs. */
 static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
 {
     char advice[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
@@ -577,7 +584,7 @@ static void check_leader(struct report *report, const struct observed_cluster *c
 }
 
 struct votes {
-    /* `cut_off` counts the voters that answer doctor, but that the leader cannot reach. */
+    /* `cut_off` counts the voters that `holdfast doctor` can reach but the leader cannot. */
     unsigned all, reachable, cut_off;
 };
 
@@ -597,8 +604,8 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
     return count;
 }
 
-/* Reports how many more voters may fail.  Counting voters is not enough, because a broken link or a
- * full disk lowers that number.  Only the leader knows about those. */
+/* Reports how many more voters may fail.  Counting voters is not enough, because broken links and
+ * full disks lower that number, and only the leader knows about them. */
 static void check_tolerance(struct report *report, const struct observed_cluster *cluster,
                             struct votes count)
 {
@@ -636,8 +643,8 @@ static void report_lost_majority(struct report *report, const struct observed_cl
 static void check_quorum(struct report *report, const struct observed_cluster *cluster,
                          bool witness_refuses)
 {
-    /* While members are leaving, a majority of the remaining voters is needed too (joint
-     * consensus).  If that majority is missing, report on the remaining voters. */
+    /* During a membership change (joint consensus), the cluster also needs a majority of the voters
+     * that stay.  If that majority is unreachable, report the counts for the staying voters. */
     struct votes count = count_votes(cluster, true), staying = count_votes(cluster, false);
     if (staying.reachable < staying.all / 2 + 1)
         count = staying;

@@ -13,8 +13,9 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
  * if `one` is the better choice.  Both arguments must have the same list of nodes. */
 bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other);
 
-/* Returns true if the leader and the other nodes reach exactly those members that doctor reaches,
- * and no member is behind.  If not, a member may just have started or stopped. */
+/* Returns true if the members that doctor can reach are exactly those that the cluster's own nodes
+ * can reach, and no member lags behind.  A false result may mean that a member has just started or
+ * stopped. */
 bool doctor_views_agree(const struct observed_cluster *cluster);
 
 #endif

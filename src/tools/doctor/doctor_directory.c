@@ -60,8 +60,8 @@ static void check_leftovers(struct directory_check *check)
               found->other);
 }
 
-/* Reports the old states and log entries that the node has kept in extra folders when it installed
- * a snapshot, because they may hold writes that the snapshot lacks. */
+/* Reports the folders in which the node saved its old state or log entries before installing a
+ * snapshot.  These folders may hold writes that the snapshot lacks. */
 static void check_set_aside(struct directory_check *check)
 {
     char path[sizeof check->path + 32], *advice;
@@ -116,7 +116,8 @@ static void check_disk(struct directory_check *check)
 {
     const struct directory_scan *found = &check->directory;
     enum { CRITICAL_BYTES = 64 * 1024 * 1024, LOW_BYTES = 1024 * 1024 * 1024 };
-    /* On a small disk, less than LOW_BYTES is normal, so warn only below a quarter of its size. */
+    /* On a small disk it is normal to have less than LOW_BYTES free.  So warn only if the free
+     * space is also below a quarter of the disk's size. */
     bool is_low =
         found->disk_free_bytes < LOW_BYTES && found->disk_free_bytes < found->disk_bytes / 4;
     const char *available = SIZE_TEXT(found->disk_free_bytes), *all = SIZE_TEXT(found->disk_bytes);
@@ -185,13 +186,14 @@ static void read_state_rows(struct directory_check *check)
     if (!begin(check, check->state, "state"))
         return;
     check->applied_known = true;
-    /* A new state has no such row, and `applied` stays 0. */
+    /* A newly created state has no "applied_index" row.  In that case `applied` stays 0. */
     readonly_number(check->state, "applied_index", &check->applied);
     readonly_end(check->state);
 }
 
-/* Checks a snapshot whose installation the log records, but which the state does not have yet.  The
- * snapshot's file must then still be there.  Later checks treat the snapshot as installed. */
+/* Checks for an unfinished snapshot installation: one that the log records, but that has not
+ * replaced the state yet.  The snapshot's file must then still exist.  Later checks treat the
+ * snapshot as installed. */
 static void check_install(struct directory_check *check)
 {
     const struct directory_scan *found = &check->directory;
@@ -211,8 +213,9 @@ static void check_install(struct directory_check *check)
     check->applied = check->install;
 }
 
-/* Checks that the log still has every entry that the state has not applied.  A running node cannot
- * cause a false alarm: the log's start (`base`) was read before `applied`, and both only grow. */
+/* Checks that the log still has every entry that the state has not applied.  The check is reliable
+ * even while the node runs, because the start of the log (`base`) was read before `applied`, and
+ * both values only grow. */
 static void check_no_gap(struct directory_check *check)
 {
     if (check->log != NULL && check->applied_known && check->base > check->applied)
@@ -222,8 +225,9 @@ static void check_no_gap(struct directory_check *check)
                 check->base, check->applied);
 }
 
-/* Stores `path` in a form that ends in the node's name, which "." and "node1/" do not.  The
- * commands in the advice take the name from there. */
+/* Copies `path` to `check->path`, so that its last component is the directory's name: "node1/"
+ * loses its slash, and "." is resolved.  The commands that the doctor suggests use that component
+ * as the node's name. */
 static void set_path(struct directory_check *check, const char *path)
 {
     size_t size = strlen(path);
@@ -247,9 +251,9 @@ static bool note_witness(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-/* Prepares the advice for damage that the node cannot repair itself.  This is done before LMDB
- * opens the files, because a damaged page can crash LMDB, and the signal handler can only print a
- * text that is ready (directory_check_guard). */
+/* Prepares the advice for damage that the node cannot repair itself.  This must happen before LMDB
+ * opens the files.  A damaged page can crash LMDB, and the signal handler (directory_check_guard)
+ * can only print text that was formatted in advance. */
 static void prepare_advice(struct directory_check *check)
 {
     char peers[PEER_LIST_MAX];
@@ -257,8 +261,8 @@ static void prepare_advice(struct directory_check *check)
     char *recover = server_tool_command("recover", check->path);
     server_stored_peers(check->path, peers);
     directory_scan_rows(check->path, READONLY_LOG, note_witness, &check->is_witness);
-    /* `has_peers` means that the state can be repaired from another member.  A witness stores no
-     * data, so that does not apply to it. */
+    /* `has_peers` means that the state can be repaired from another member.  It is false for a
+     * witness, which stores no data to repair. */
     check->has_peers = peers[0] != '\0' && !check->is_witness;
     int size;
     if (check->is_witness)
@@ -290,8 +294,8 @@ int doctor_offline(struct report *report, const char *path)
     enum err err = directory_scan(path, &check.directory, message);
     if (err != OK)
         return usage_error("%s", message);
-    /* Another version of Holdfast may lay out its files differently.  The checks below would take
-     * that for damage, and advise replacing a directory that is intact. */
+    /* Another version of Holdfast may lay out its files differently.  The checks below would
+     * mistake the different layout for damage, and advise replacing an intact directory. */
     if (directory_scan_versions(check.path, message) != OK) {
         problem(report, "version", "", "nothing was checked, because %s", message);
         return report_end(report);

@@ -1,6 +1,7 @@
 /* doctor_identity.c - decides which of the responding nodes belong to the cluster that `holdfast
- * doctor` diagnoses.  The right cluster id is not enough: a member that has lost its disk and
- * restarted with its old flags has the same ids as before, but the others refuse it. */
+ * doctor` diagnoses.  A matching cluster id is not enough.  A member that has lost its disk and
+ * restarted with its old flags has the same cluster id and node id as before, but the other members
+ * refuse it. */
 #include "doctor_identity.h"
 
 #include <holdfast/peer.h>

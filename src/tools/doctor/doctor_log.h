@@ -4,8 +4,8 @@
 
 #include "directory_check.h"
 
-/* Reads every entry, and reports damaged and missing ones.  Does nothing if the log could not be
- * opened. */
+/* Reads every log entry, and reports the damaged and missing entries.  Does nothing if the log
+ * could not be opened. */
 void doctor_check_log(struct directory_check *directory);
 
 #endif

@@ -4,8 +4,8 @@
 
 #include "directory_check.h"
 
-/* Reports a log and a state that belong to different nodes, faults that the node has recorded, a
- * nearly full LMDB map, and processes that keep a read transaction open. */
+/* Reports these problems: the log and the state belong to different nodes, the node has recorded a
+ * fault, an LMDB map is nearly full, or a process keeps a read transaction open. */
 void doctor_check_meta(struct directory_check *check);
 
 #endif

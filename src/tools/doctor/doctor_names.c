@@ -1,5 +1,6 @@
 /* doctor_names.c - reports members that have the same name, which happens when machines are cloned
- * from one template.  It also keeps such a name out of the commands that doctor suggests. */
+ * from one template.  It also makes sure that the commands that doctor suggests do not use an
+ * ambiguous name. */
 #include "doctor_names.h"
 
 #include <holdfast/limits.h>
@@ -45,7 +46,8 @@ static void report_shared_name(struct report *report, const struct observed_memb
             first->raft_addr, second->raft_addr);
 }
 
-/* Of the members that share a name, all but the first are reported and should be renamed. */
+/* Warns about members that share a name.  The first member with a name may keep it, and the report
+ * advises renaming the others. */
 void doctor_check_names(struct report *report, const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_members; i++) {

@@ -6,8 +6,9 @@
 #include "doctor_report.h"
 #include "observed_cluster.h"
 
-/* Returns the word that selects `member` in a suggested command, such as `member remove`.  That is
- * its name or Raft address, or its id if another member matches that word too. */
+/* Returns the argument that identifies `member` in a suggested command, such as `member remove`.
+ * This is normally the member's name or Raft address.  If that would be ambiguous, it is the
+ * member's id. */
 const char *doctor_member_argument(const struct observed_cluster *cluster,
                                    const struct observed_member *member);
 

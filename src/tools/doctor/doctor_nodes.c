@@ -17,7 +17,9 @@ enum {
     CLOCKS_APART_MS = 1000,
     /* A disk is reported as slow only if a log write takes longer than this. */
     SLOW_DISK_US = 20 * 1000,
-    SLOWER_TIMES = 5, /* The write must also take this many times as long as on any other node. */
+    /* To be reported as slow, the disk must also be this many times slower than every other
+     * node's. */
+    SLOWER_TIMES = 5,
 };
 
 /* Writes the measurement that has caused `alarm` to `out`, such as ": a log write takes 80 ms".
@@ -78,7 +80,8 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
     memcpy(alarms, node->alarms, sizeof alarms);
     for (alarm = strtok_r(alarms, ",", &save); alarm != NULL; alarm = strtok_r(NULL, ",", &save)) {
         const char *what = "see holdfast-api(7)", *advice = "";
-        /* A full quota raises both alarms, and the alarm "quota" has the better advice. */
+        /* A full quota raises both "no_space" and "quota".  Report only "quota", which has the
+         * better advice. */
         if (strcmp(alarm, "no_space") == 0 && strstr(node->alarms, "quota") != NULL)
             continue;
         if (strcmp(alarm, "split") == 0)
@@ -111,8 +114,8 @@ static void check_events(struct report *report, const struct observed_node *node
         warning(report, node_label(node), "", "is stopping");
 }
 
-/* Reports a disk that is much slower than those of all other nodes.  If all disks are slow, the
- * nodes raise the alarm disk_slow themselves. */
+/* Reports a node whose disk is much slower than the disks of all other nodes.  The case that all
+ * disks are slow needs no check here, because the nodes then raise their own disk_slow alarm. */
 static void check_disks(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *slowest = NULL, *next = NULL;

@@ -1,5 +1,5 @@
-/* doctor_nodes.h - derives findings from the nodes' own status, whichever cluster they belong
- * to. */
+/* doctor_nodes.h - reports problems that each node shows in its own status.  It covers all nodes
+ * that respond, even those of another cluster. */
 #ifndef TOOLS_DOCTOR_DOCTOR_NODES_H
 #define TOOLS_DOCTOR_DOCTOR_NODES_H
 

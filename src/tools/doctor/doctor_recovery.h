@@ -6,9 +6,10 @@
 
 #include <holdfast/raft.h>
 
-/* Returns true if a node whose log ends at `a` is a better one to recover than a node whose log
- * ends at `b`.  For equal logs, the lower of the texts `a_key` and `b_key` wins, so that every run
- * of doctor names the same node.  Pass the nodes' ids or addresses as those texts. */
+/* Returns true if a node whose log ends at `a` is a better choice for recovery than a node whose
+ * log ends at `b`.  `a_key` and `b_key` are the nodes' ids or addresses.  If the logs end at the
+ * same position, the node with the lower key wins, so that every run of doctor picks the same
+ * node. */
 bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, struct raft_position b,
                                  const char *b_key);
 

@@ -2,8 +2,8 @@
  * `holdfast recover` was run although the old majority was still alive.  Neither terms nor
  * revisions say which cluster has the writes that matter, so the operator has to choose.
  *
- * It also reports fenced nodes.  A node is fenced, and neither votes nor serves, after it has found
- * a newer copy of its cluster while its own has no stable leader. */
+ * This file also reports fenced nodes, which neither vote nor serve.  A node becomes fenced if it
+ * finds a newer copy of its cluster while its own cluster has no stable leader. */
 #include "doctor_split.h"
 
 #include <holdfast/client.h>
@@ -34,8 +34,8 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
     char advice[2 * HOLDFAST_URL_MAX + 400];
     if (other == NULL || (successor == NULL && (ours == NULL || other->keys == 0)))
         return false;
-    /* This function is called for each node of the other cluster.  Print the finding only once, for
-     * its first serving node. */
+    /* The caller calls this function for each node of the other cluster.  To print the finding only
+     * once, print it only when `foreign` is that cluster's first serving node. */
     if (other != foreign)
         return true;
     if (successor != NULL)
@@ -80,8 +80,9 @@ static void report_other(struct report *report, const struct observed_node *node
             node->other_cluster_at);
 }
 
-/* Prints one finding for all fenced nodes of the cluster with the id `id`: those that have stopped
- * voting and serving because they found a newer copy of it.  Returns false if no node is fenced. */
+/* Prints one finding for all fenced nodes of the cluster `id`.  A node is fenced if it has stopped
+ * voting and serving because it found a newer copy of its cluster.  Returns false if no node is
+ * fenced. */
 static bool report_fence(struct report *report, const struct observed_cluster *all, const char *id)
 {
     char names[HOLDFAST_NODES_MAX * (NODE_NAME_MAX + 2)] = "", advice[2 * ADDRESS_MAX + 600];
@@ -115,9 +116,11 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
            report_fence(report, cluster, cluster->id);
 }
 
-/* Reports that the node `old` has found a cluster that was recovered or restored from its own.  The
- * advice includes a `member remove` in the old cluster, which needs a leader.  So its --endpoints
- * names a node of the old cluster that has a leader, if there is one. */
+/* Reports a split: the node `old` has discovered a newer cluster that was recovered or restored
+ * from the cluster of `old`.
+ *
+ * The report suggests running `member remove` in the old cluster, and that command needs a leader.
+ * So if possible, the suggested --endpoints is an old node that has a leader. */
 static void report_old_side(struct report *report, const struct observed_cluster *all,
                             const struct observed_node *old)
 {
@@ -128,8 +131,9 @@ static void report_old_side(struct report *report, const struct observed_cluster
         report_newer(report, old, old->url);
 }
 
-/* Nodes of both clusters may raise the alarm.  A report from the old cluster is preferred, because
- * only the old cluster's nodes know that the other one is a newer copy. */
+/* Reports a split: an old cluster is still running next to a newer one that was recovered or
+ * restored from it.  Nodes of both clusters may raise an alarm about that.  An alarm from the old
+ * cluster is preferred, because only its nodes know that the other cluster is a newer copy. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *old = NULL, *new = NULL;

@@ -1,5 +1,5 @@
-/* doctor_split.h - reports a split: the data has continued in two places, because two clusters are
- * running or because a member's data differs from the leader's. */
+/* doctor_split.h - reports a split, which means that two diverging copies of the data exist.
+ * Either two clusters are running, or a member's data differs from the leader's. */
 #ifndef TOOLS_DOCTOR_DOCTOR_SPLIT_H
 #define TOOLS_DOCTOR_DOCTOR_SPLIT_H
 
@@ -12,19 +12,22 @@
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *foreign, const struct observed_node *successor);
 
-/* Reports a second cluster that the nodes have found, even if doctor cannot reach it. */
+/* Reports a second cluster that the nodes themselves have detected, even if doctor cannot reach
+ * that cluster. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster);
 
-/* Reports a cluster that has no leader and has fenced members, which have stopped voting because
- * they found a newer copy of the cluster.  Returns true in that case.  The caller must then not
- * give the usual advice to start a majority, because those members are already running. */
+/* Checks whether the cluster has no leader and has fenced members.  A fenced member has stopped
+ * voting because it found a newer copy of the cluster.  If so, reports this and returns true.  The
+ * caller must then not give the usual advice to start a majority, because the fenced members are
+ * already running. */
 bool doctor_check_fenced_cluster(struct report *report, const struct observed_cluster *cluster);
 
-/* Returns true if the node has found that its data differs from the leader's, while the leader has
- * raised no such alarm and still serves. */
+/* Returns true if the node has found that its data differs from the leader's (the alarm
+ * `state_undecided`), but the leader has not raised that alarm and still serves clients. */
 bool doctor_rejects_leader(const struct observed_cluster *cluster,
                            const struct observed_node *node);
-/* Prints the finding for a node for which doctor_rejects_leader is true. */
+/* Reports that the node's data differs from the leader's.  Call this only if doctor_rejects_leader
+ * is true for the node. */
 void doctor_report_rejection(struct report *report, const struct observed_node *node);
 
 #endif

@@ -79,9 +79,9 @@ static bool on_key(void *arg, const struct kv_item *item, struct key_lease lease
     return check->damaged_values < check->damaged_changes;
 }
 
-/* Names the keys whose current value is damaged.  The key inside a damaged row cannot be trusted,
- * so this reads every key and sees which reads fail.  Any other damaged rows are old versions, and
- * are only counted. */
+/* Reports the keys whose current value is damaged.  The key stored in a damaged row cannot be
+ * trusted, so this function reads every key and notes which reads fail.  The remaining damaged rows
+ * hold old versions, and only their number is reported. */
 static void report_damaged_changes(struct state_check *check, struct readonly *state)
 {
     struct walk walk = { .readonly = state, .arg = check };

@@ -23,14 +23,16 @@
 
 enum { ADVICE_MAX = 4096 };
 
-/* Summarizes the survivors, the remaining members of an earlier cluster, and their rival, the new
- * cluster that runs at the addresses of the earlier cluster's other members. */
+/* Summarizes what is known after a new cluster (the "rival") has started at the addresses of some
+ * members of an earlier cluster.  The "survivors" are the remaining members of the earlier
+ * cluster. */
 struct situation {
-    /* The survivor with the most data.  It is a witness only if all survivors are witnesses. */
+    /* The survivor with the most data.  Witnesses store no data, so a witness is chosen only if all
+     * survivors are witnesses. */
     const struct survivor *best;
     const struct survivor *leading; /* A survivor whose cluster still has a leader, or NULL. */
     bool rival_has_leader;
-    char names[MEMBERS_MAX * (NODE_NAME_MAX + 2)]; /* Lists the survivors that have data. */
+    char names[MEMBERS_MAX * (NODE_NAME_MAX + 2)]; /* The names of the survivors that have data. */
     const struct observed_node *rival; /* A responding node of the new cluster, or NULL. */
 };
 
@@ -114,8 +116,8 @@ static void add_move_aside(char *advice, const struct survivor *survivor)
     add_command(advice, server_remote_aside_command(survivor->data_dir));
 }
 
-/* Reports that a new, empty cluster has a leader, while the earlier cluster has the data but no
- * leader. */
+/* Reports that a new, empty cluster runs at the addresses of an earlier cluster's members, and has
+ * elected a leader.  The earlier cluster's remaining members still have the data, but no leader. */
 static void report_displaced_data(struct report *report, const struct situation *situation)
 {
     const struct survivor *best = situation->best;
@@ -200,10 +202,10 @@ static bool sees_survivor_with_data(const struct observed_cluster *cluster)
     return false;
 }
 
-/* Finds a witness that has kept its old data directory when all other members were restored from a
- * backup, but has not noticed that.  It cannot notice if it stopped before it had recorded the ids
- * of the members' data directories.  Doctor can still tell: the witness has acknowledged log
- * entries, although all other members are freshly restored and have not formed a cluster yet. */
+/* Looks for a witness that still has its old data directory after all other members were restored
+ * from a backup.  A witness cannot detect this itself if it was stopped before it recorded the ids
+ * of the members' data directories.  But doctor can: the witness has acknowledged log entries,
+ * although all other members are freshly restored and have not formed a cluster yet. */
 static bool find_unaware_witness(const struct observed_cluster *cluster, struct survivor *out)
 {
     *out = (struct survivor){ 0 };
@@ -248,8 +250,9 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
             report_displaced_data(report, &situation);
         return true;
     }
-    /* Neither cluster has a leader, so a restore was done on only some of the nodes.  If a node
-     * with the old data responds, the usual findings about members already explain that. */
+    /* Neither the old nor the new cluster has a leader, which means that a restore was done on only
+     * some of the nodes.  If a node with the old data responds, doctor's ordinary checks of the
+     * members already explain the situation, so report nothing here. */
     if (sees_survivor_with_data(cluster))
         return false;
     for (uint32_t i = 0; i < cluster->n_survivors; i++)

@@ -1,8 +1,9 @@
 /* doctor_witness.c - checks a cluster that has a witness, a voter that stores no data.
  *
- * While a node is down, the witness acknowledges writes in its place, so those writes have fewer
- * copies.  Afterwards the witness refuses to vote for a node that lacks them.  This file reports
- * both situations, and a witness that adds no safety. */
+ * The checks report three situations:
+ *   - A node is down and the witness acknowledges writes in its place, so they have fewer copies.
+ *   - The witness refuses to vote for a node that has missed those writes.
+ *   - The witness adds no safety to the cluster. */
 #include "doctor_witness.h"
 
 #include "doctor_recovery.h"
@@ -35,9 +36,10 @@ bool doctor_lacks_second_node(const struct observed_cluster *cluster)
     return count_copies(cluster) == 1 && count_role(cluster, "witness") == 1;
 }
 
-/* Reports whether new writes are stored on the usual number of nodes, and which nodes could take
- * over as leader.  That list is left out if a link is broken, because a healthy node may then be
- * unable to take over.  The finding about the quorum explains that case. */
+/* Reports whether new writes are stored on the usual number of nodes, and lists the nodes that
+ * could take over as leader.  If a network link is broken, the list is left out, because even a
+ * healthy node may then be unable to take over.  A separate finding about the quorum covers that
+ * case. */
 static void check_copies(struct report *report, const struct observed_cluster *cluster,
                          const struct observed_node *leader)
 {
@@ -55,9 +57,9 @@ static void check_copies(struct report *report, const struct observed_cluster *c
                 leader->fewer_copies_ms / 1000, able);
 }
 
-/* Writes the advice for a node that the witness refuses to elect because it lacks writes.  The
- * witness may refuse several nodes, such as both nodes of one site.  Their findings must all name
- * the same node to recover, or the operator would create two clusters. */
+/* Writes the advice for a node that lacks some writes, and so does not get the witness's vote.
+ * Several nodes may be in that position, such as both nodes of one site.  The advice for all of
+ * them must name the same node to recover from, or the operator would create two clusters. */
 static void advise_on_refusal(const struct observed_cluster *cluster,
                               const struct observed_node *node, char *out, size_t size)
 {
@@ -96,7 +98,7 @@ void doctor_check_witness(struct report *report, const struct observed_cluster *
 {
     unsigned witnesses = count_role(cluster, "witness"), copies = count_copies(cluster);
     if (doctor_lacks_second_node(cluster))
-        return; /* check_quorum warns about one node with a witness. */
+        return; /* check_quorum already warns about a cluster of one data node and a witness. */
     if (witnesses > 1 && !cluster->from_leader)
         problem(report, "witness",
                 "on all but one, move the data directory aside and start without --witness",

@@ -14,7 +14,8 @@ bool doctor_lacks_second_node(const struct observed_cluster *cluster);
  * node lacks writes.  Returns true if there is such a node. */
 bool doctor_check_refusals(struct report *report, const struct observed_cluster *cluster);
 
-/* Reports whether new writes have all their copies, and warns if the witness adds no safety. */
+/* For a cluster with a witness (a voter without data), reports whether new writes are stored on the
+ * usual number of nodes.  Also warns if the witness adds no safety. */
 void doctor_check_witness(struct report *report, const struct observed_cluster *cluster);
 
 #endif

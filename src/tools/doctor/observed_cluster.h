@@ -24,7 +24,8 @@
  * failed, such as "resolve", "connect" or "tls". */
 struct observed_link {
     char id[20], step[16], why[256], raft_addr[ADDRESS_MAX + 1];
-    /* True if the link works nevertheless, because the member has connected to the node. */
+    /* True if the two can communicate anyway, because the member has opened a connection to the
+     * reporting node. */
     bool calls_back;
 };
 
@@ -45,15 +46,18 @@ struct observed_space {
     /* If space is short for another reason than a full disk, such as a lack of inodes, these give
      * that reason and the remedy.  Otherwise they are empty. */
     char cause[128], advice[128];
-    char low[8]; /* Names what will soon refuse writes: "quota" or "disk".  Otherwise it is "". */
+    /* "quota" or "disk" if that resource is running low, so that writes will soon be refused.
+     * Otherwise "". */
+    char low[8];
 };
 
-/* While an operator introduces TLS or authentication, the server's flag --optional lets clients
- * still connect without it.  This describes one such protection, and the clients that lack it. */
+/* Describes one protection (TLS or authentication) and the requests that do not use it yet.  While
+ * an operator is introducing a protection, the server's --optional flag lets clients connect
+ * without it. */
 struct observed_optional {
     bool is_optional;
-    /* `requests` counts the unprotected requests since the node started, and `open` those that have
-     * not ended.  `quiet_ms` is the time since one was open. */
+    /* `requests` counts the unprotected requests since the node started.  `open` counts those still
+     * in progress.  `quiet_ms` is how long no unprotected request has been in progress. */
     uint64_t requests, open, quiet_ms;
     char last_from[64]; /* The client address of the latest unprotected request. */
 };
@@ -66,16 +70,18 @@ struct observed_node {
     char id[20], name[NODE_NAME_MAX + 1], cluster[20], state[16], leader[20], digest[20],
         version[32], alarms[128];
 
-    /* The Raft address at which the node has found a cluster that was recovered or restored from
-     * its own, or "". */
+    /* If the node has found a newer copy of its cluster, made by a recover or a restore, this is
+     * the Raft address at which that copy runs.  Otherwise it is "". */
     char newer_cluster_at[ADDRESS_MAX + 1];
-    /* The Raft address of a node of another cluster that counts this node as its member, or "". */
+    /* The Raft address of a node that belongs to another cluster, or "".  That other cluster counts
+     * the observed node as one of its members. */
     char other_cluster_at[ADDRESS_MAX + 1];
     /* True if the node has stopped voting and serving because of the cluster at
      * `newer_cluster_at`. */
     bool is_fenced;
-    /* A survivor is a member of an earlier cluster, at whose voters' addresses a new cluster now
-     * runs.  These say whether the node lists any survivors, and whether it is one itself. */
+    /* A new cluster may have started at the addresses of an earlier cluster's voters.  The
+     * remaining members of the earlier cluster are then called survivors.  `knows_survivors` is
+     * true if the node lists any survivors, and `is_survivor` if the node itself is a survivor. */
     bool knows_survivors, is_survivor;
 
     struct raft_position last; /* The term and index of the node's last log entry, or zeros. */
@@ -90,8 +96,8 @@ struct observed_node {
     struct observed_link unreachable[MEMBERS_MAX];
     uint32_t n_narrow;
     struct narrow_link narrow[MEMBERS_MAX];
-    /* For each limit that has refused a client in the last ten minutes, the number of its refusals
-     * since the node started.  For other limits it is 0. */
+    /* For each overload limit, how often it has refused a client since the node started.  The count
+     * is 0 if the limit has refused nobody in the last ten minutes. */
     uint64_t turned_away[OVERLOADS];
     /* The size of the node's files, and the part of that size that consists of free pages. */
     uint64_t file_bytes, unused_bytes;
@@ -101,17 +107,20 @@ struct observed_node {
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
     struct observed_optional client_tls, auth;
-    /* Before a node installs a snapshot that may lack some of its writes, it saves its old data in
-     * an extra folder.  `set_aside_in` is the node's data directory if it has such folders, and
-     * otherwise "".  `set_aside_states` counts the saved states. */
+    /* Before a node installs a snapshot that may lack some of the node's writes, it saves its old
+     * data in an extra folder.  `set_aside_in` is the node's data directory if that contains any
+     * such folder, and otherwise "".  `set_aside_states` is the number of old states that were
+     * saved this way. */
     char set_aside_in[512];
     uint64_t set_aside_states;
 
     bool witness; /* True if the node is a voter that stores no data. */
-    /* For how long a witness has acknowledged writes in place of a missing node, so that they have
-     * fewer copies.  It is 0 or UINT64_MAX if writes have all their copies. */
+    /* How long a witness has been acknowledging writes in place of a missing node.  Those writes
+     * have fewer copies than usual.  The field is 0 or UINT64_MAX if writes have all their
+     * copies. */
     uint64_t fewer_copies_ms;
-    char can_lead[256]; /* Names the members that lead or could take over now. */
+    /* The names of the current leader and of the members that could take over now. */
+    char can_lead[256];
     /* If the witness refuses to vote for this node because the node lacks writes, this names the
      * unavailable members that may have them. */
     char waits_for[128];
@@ -151,8 +160,8 @@ struct observed_member {
     /* The highest cluster version that the member's program supports, or 0 or UINT64_MAX if that is
      * unknown. */
     uint64_t supported;
-    /* True if the member is behind, and has acknowledged no entry between two of doctor's
-     * queries. */
+    /* True if the member lags behind the leader, and its `match` did not advance between two of
+     * doctor's queries. */
     bool stuck;
 };
 
@@ -171,12 +180,13 @@ struct observed_cluster {
     uint32_t n_nodes, n_members;
     struct observed_node nodes[HOLDFAST_NODES_MAX];
     struct observed_member members[MEMBERS_MAX];
-    /* If a new cluster runs at the addresses of an earlier one, these are the earlier cluster's
-     * remaining members, merged from the reports of all nodes. */
+    /* A new cluster may have formed at the addresses of an earlier cluster's voters.  The survivors
+     * are the earlier cluster's remaining members.  This list merges what all nodes report about
+     * them. */
     uint32_t n_survivors;
     struct survivor survivors[MEMBERS_MAX];
-    /* True if the leader has contributed to the list of members.  Only then are the members' health
-     * and lag, and the next three fields, valid. */
+    /* True if the list of members includes information from the leader.  Otherwise the next three
+     * fields are invalid, and so are each member's health and lag. */
     bool from_leader;
     uint64_t may_fail;       /* The cluster keeps serving if any `may_fail` more voters fail. */
     char must_not_fail[256]; /* Names each member whose failure alone may stop the cluster. */

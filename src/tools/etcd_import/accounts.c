@@ -65,9 +65,10 @@ static Etcd__Permission *find_range(const Etcd__RoleResponse *role, const Etcd__
 
 /* Rewrites a role's permissions so that they can be granted one by one with the same effect.
  *
- * etcd may list a range twice, once to read and once to write.  A second grant would replace the
- * first, so the two are merged.  Ranges without keys are dropped, because old releases of etcd
- * store them and newer ones refuse them.  The role root needs no permissions at all. */
+ * etcd may list a range twice, once for reading and once for writing.  A second grant would replace
+ * the first, so the two are merged.  Ranges that cannot contain any key are dropped, because old
+ * releases of etcd store them and newer ones refuse them.  The role "root" needs no permissions, so
+ * all of its permissions are dropped. */
 static void normalize(struct account_role *role)
 {
     Etcd__RoleResponse *granted = role->granted;
@@ -248,7 +249,8 @@ bool accounts_agree(const struct accounts *source, const struct accounts *existi
     for (size_t i = 0; i < existing->n_users; i++) {
         const struct account_user *user = &existing->users[i];
         const struct account_user *original = accounts_find_user(source, user->name);
-        /* The user root is exempt, because the role root cannot be revoked from it. */
+        /* The user "root" is allowed to have extra roles, because its role "root" cannot be
+         * revoked. */
         if (original != NULL && !has_all_roles(original->granted, user->granted) &&
             !auth_name_is_root(slice_text(user->name)))
             agree = complain("the user ", user->name, "exists already, with other roles");
@@ -285,8 +287,9 @@ static bool add_role(struct etcd *to, const struct account_role *role)
     return ok;
 }
 
-/* Creates a user and grants its roles.  In Holdfast the user gets no password.  etcd cannot give a
- * password later to a user that was created without one, so there it gets a random password. */
+/* Creates a user and grants it its roles.  If the destination is Holdfast, the user gets no
+ * password.  If the destination is etcd, the user gets a random password, because etcd cannot later
+ * give a password to a user that was created without one. */
 static bool add_user(struct etcd *to, const struct account_user *user)
 {
     Etcd__NameRequest request = ETCD__NAME_REQUEST__INIT;

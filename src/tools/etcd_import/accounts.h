@@ -27,11 +27,11 @@ void accounts_clear(struct accounts *accounts);
 /* Returns NULL if there is no user of that name. */
 const struct account_user *accounts_find_user(const struct accounts *accounts, const char *name);
 
-/* Returns true if all users and roles are within Holdfast's limits.  It prints each one that is
- * not. */
+/* Returns true if all users and roles are within Holdfast's limits.  Prints each user or role that
+ * exceeds a limit. */
 bool accounts_fit(const struct accounts *accounts);
-/* Returns false if a user or role of `source` is also in `existing`, and has rights there that it
- * lacks in `source`.  It prints each such user and role. */
+/* Checks the users and roles that are in both `source` and `existing`.  Prints each one that has
+ * rights in `existing` which it lacks in `source`, and returns false if there is any. */
 bool accounts_agree(const struct accounts *source, const struct accounts *existing);
 
 /* Adds the users and roles of `source` to the server `to`.  It never deletes anything, and is safe

@@ -1,5 +1,5 @@
-/* etcd_client.c - makes calls of etcd's API over the gRPC connections of etcd_channel.c.  It adds
- * logins and retries, and reads all keys in pages of bounded size. */
+/* etcd_client.c - calls etcd's API over the gRPC connections of etcd_channel.c.  It handles logins
+ * and retries, and reads all keys in pages of bounded size. */
 #include "etcd_client.h"
 
 #include <holdfast/clock.h>
@@ -19,8 +19,8 @@ enum {
     PROBE_TIMEOUT_S = 10,
     RETRY_PAUSE_US = 200 * 1000,
     MESSAGE_MAX = 2 * VALUE_SIZE_MAX,
-    /* A page of keys should have about this size.  etcd counts all remaining keys for each page, so
-     * small pages would make a scan slow. */
+    /* The target size of a page of keys.  For every page, etcd counts all the keys left in the
+     * range, so small pages would make a scan slow. */
     SCAN_BYTES = 3 * 1024 * 1024,
     PAGE_KEYS_FIRST = 100,
     PAGE_KEYS = 20 * 1000,
@@ -246,7 +246,8 @@ static void probe_anonymously(struct etcd *etcd, const char *url, const char *ce
     struct etcd anonymous = {
         .config = { .cacert = etcd->config.cacert, .cert = cert, .key = etcd->config.key }
     };
-    /* The server logs the failed login.  This user name tells its operator where that came from. */
+    /* The probe's login will fail, and the server will log that.  This user name tells the server's
+     * operator where the attempt came from. */
     char name[] = "holdfast etcd-import probe";
     if (etcd_open(&anonymous, url) || fail_invalid(&anonymous)) {
         anonymous.config.timeout_s = PROBE_TIMEOUT_S;

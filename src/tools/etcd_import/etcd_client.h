@@ -30,8 +30,9 @@ struct etcd {
 /* Sets the server's address, but does not connect yet.  Returns false if `endpoint` is neither an
  * HTTP or HTTPS URL nor HOST:PORT. */
 bool etcd_open(struct etcd *etcd, const char *endpoint);
-/* Finds a responding node of the Holdfast cluster cluster->db, and calls etcd_open for it.  The
- * client library chooses the node, so the token goes only to a node that the library trusts. */
+/* Opens a client for etcd's API on a Holdfast cluster: finds a responding node through the handle
+ * cluster->db, and calls etcd_open for that node.  Holdfast's client library chooses the node, so
+ * the auth token goes only to a node that the library trusts. */
 bool etcd_open_node(struct etcd *cluster);
 void etcd_close(struct etcd *etcd);
 /* Returns "etcd" or "the cluster", for messages. */
@@ -84,7 +85,7 @@ struct etcd_scan {
  * etcd_scan_clear. */
 const Etcd__RangeResponse *etcd_next_page(struct etcd *etcd, struct etcd_scan *scan);
 void etcd_scan_clear(struct etcd_scan *scan);
-/* Converts one of etcd's keys to our struct.  The result points into `kv`. */
+/* Converts one of etcd's key-value pairs to a struct kv_item.  The result points into `kv`. */
 struct kv_item etcd_item(const Etcd__KeyValue *kv);
 
 /* A growing list of lease ids.  It is sorted and free of duplicates only after etcd_add_leases.
@@ -104,7 +105,7 @@ bool etcd_granted_ttl(struct etcd *etcd, uint64_t id, uint64_t *ttl_ms);
  * again. */
 bool etcd_open_watch(struct etcd *etcd, uint64_t from_revision);
 /* Waits for the watch's next response.  Call this only if etcd is known to have more changes,
- * because silence ends in a timeout error. */
+ * because the call fails with a timeout if etcd sends nothing. */
 Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd);
 /* Call this after a failure.  Returns true, after a short pause, if the error is temporary and
  * etcd->retry_ms has not passed yet.  An expired token is dropped, so that the next call logs in

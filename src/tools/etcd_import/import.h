@@ -9,7 +9,9 @@
 /* Functions in this folder that return an int return COMMAND_OK, another exit status of
  * command_line.h, or one of these values.  They print the reason for a failure themselves. */
 enum {
-    IMPORT_REFUSED = 1, /* The destination is not empty or not protected, or data does not fit. */
+    /* The import was refused: the destination is not empty, or is less protected than the source,
+     * or some data does not fit. */
+    IMPORT_REFUSED = 1,
     IMPORT_INCOMPLETE = COMMAND_UNKNOWN,
     /* Another run of etcd-import has taken over the import.  The negative values are internal: a
      * caller handles them, and they never become an exit status. */

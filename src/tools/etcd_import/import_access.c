@@ -1,10 +1,12 @@
-/* import_access.c - makes sure that copying data between etcd and Holdfast gives no client access
- * that it did not have before.
+/* import_access.c - makes sure that no client gains access to data when the data is copied between
+ * etcd and Holdfast.
  *
  * If the source requires authentication or client certificates, the destination must require them
- * too before it gets the first key, because it serves backups even during an import.  Users and
- * roles are copied only at the cut-over, the last step of the import.  etcd has no watch for them,
- * so an earlier copy would keep rights that etcd has revoked since. */
+ * before it receives the first key.  Otherwise anyone could download a backup, which is possible
+ * even during an import.
+ *
+ * Users and roles are copied only at the cut-over, the last step of the import.  etcd cannot watch
+ * them for changes, so an earlier copy could keep rights that have since been revoked. */
 #include "import_access.h"
 
 #include "import.h"
@@ -19,8 +21,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Prints a command for the user to paste: `start`, the flags that connect to `to`, and `end`.
- * These flags have the same names in etcdctl and in holdfast. */
+/* Prints a command line for the user to paste.  It consists of the text `start`, the flags for
+ * connecting to the server `to`, and the text `end`.  Those flags have the same names in etcdctl
+ * and in holdfast. */
 static void print_command(FILE *out, const char *start, const struct etcd *to, const char *end)
 {
     const char *const flags[][2] = { { " --endpoints=", to->url },
@@ -62,9 +65,10 @@ static void advise_authentication(const struct etcd *to)
     fprintf(stderr, "Then run this command again%s.\n", new_flags);
 }
 
-/* Refuses the destination's member at `url` if its protection (`found`) is weaker than the source's
- * (`wanted`).  Client certificates are no substitute for users, because every client with a
- * certificate would have full access. */
+/* Refuses to copy keys to a cluster that is less protected than the source.  `found` is what the
+ * destination's member at `url` requires of clients, and `wanted` is what the source requires.
+ * Client certificates are no substitute for user accounts, because every client with a certificate
+ * would have full access. */
 static int check_member(const struct move *move, struct protection wanted, const char *url,
                         struct protection found)
 {
@@ -85,9 +89,9 @@ static int check_member(const struct move *move, struct protection wanted, const
     return IMPORT_REFUSED;
 }
 
-/* Checks the destination's other members too, because each may have been started with different
- * flags.  A member that does not respond gets only a warning, so that it cannot prevent the
- * copy. */
+/* Checks that the destination's remaining members are protected as well as the source is
+ * (`wanted`).  Each member may have been started with different flags.  If a member does not
+ * respond, this function only prints a warning, so that a dead member cannot prevent the copy. */
 static int check_other_members(const struct move *move, struct protection wanted)
 {
     struct protection found;
@@ -120,7 +124,8 @@ static int check_protection(struct move *move)
     status = import_read_protection(move->to, &found);
     if (status == COMMAND_OK)
         status = check_member(move, wanted, move->to->url, found);
-    /* Check the other members only once, because each one that is down costs a timeout. */
+    /* This function can run repeatedly.  Check the other members only the first time, because each
+     * member that is down costs a timeout. */
     if (status != COMMAND_OK || move->has_checked_members)
         return status;
     move->has_checked_members = true;

@@ -1,13 +1,14 @@
-/* import_access.h - makes sure that a copy between etcd and Holdfast gives no client more access
- * than it had, and copies the users and roles.  Functions that return an int return COMMAND_OK, or
- * print an error and return the exit status. */
+/* import_access.h - copies the users and roles when data is copied between etcd and Holdfast, and
+ * makes sure that no client gains access that it did not have before.  Functions that return an int
+ * return COMMAND_OK, or print an error and return the exit status. */
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_ACCESS_H
 #define TOOLS_ETCD_IMPORT_IMPORT_ACCESS_H
 
 #include "accounts.h"
 #include "etcd_client.h"
 
-/* Describes one copy, from etcd to the Holdfast cluster or back. */
+/* Describes one transfer of data, from etcd to the Holdfast cluster or in the opposite
+ * direction. */
 struct move {
     struct etcd *from, *to;
     bool allows_open, skips_users; /* These are set by --allow-open and --skip-users. */
@@ -19,12 +20,13 @@ struct move {
 /* Finds out whether the server requires users or client certificates, and retries while the server
  * is unavailable. */
 int import_read_protection(struct etcd *etcd, struct protection *out);
-/* Checks that the destination is protected as well as the source, and that the users and roles can
- * be copied.  It changes neither side. */
+/* Checks that the destination's access control is at least as strict as the source's, and that the
+ * users and roles can be copied.  Changes neither the source nor the destination. */
 int import_check_access(struct move *move);
 /* Calls import_check_access, and then copies the users and roles. */
 int import_copy_access(struct move *move);
-/* Passwords cannot be copied, so this prints the commands that give each copied user a new one. */
+/* Prints the commands that set a new password for each copied user, because passwords cannot be
+ * copied. */
 void import_advise_passwords(const struct move *move);
 
 #endif

@@ -1,9 +1,10 @@
 /* import_back.c - `holdfast etcd-import --back` copies a Holdfast cluster's keys, leases, users and
  * roles into an empty etcd.
  *
- * etcd does not let a client choose revisions, so the keys get new ones.  etcd's revision must
- * therefore be at least the cluster's before the copy.  Then a client that remembers a revision
- * sees every key as modified, and does not ignore any key as old. */
+ * etcd does not let a client choose revisions, so the copied keys get new revisions.  Before the
+ * copy begins, etcd's revision must be at least as high as the Holdfast cluster's.  A client that
+ * remembers a Holdfast revision then sees every key as modified, instead of ignoring some keys as
+ * old. */
 #include "import_back.h"
 
 #include "etcd_client.h"
@@ -21,8 +22,9 @@
 /* One transaction must stay within etcd's default --max-txn-ops and --max-request-bytes. */
 enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 };
 
-/* The advice for preparing etcd adds this to the cluster's revision, so that etcd is still ahead if
- * the cluster accepts more writes before the next attempt. */
+/* If etcd's revision is too low, we tell the user to raise it to the Holdfast cluster's revision
+ * plus this margin.  etcd then stays ahead even if the cluster accepts more writes before the user
+ * tries again. */
 enum { REVISION_MARGIN = 1000 * 1000 };
 
 struct way_back {
@@ -30,8 +32,8 @@ struct way_back {
     uint64_t keys;
 };
 
-/* Grants in etcd the cluster's lease `id`, with the same id and time to live.  If the lease has
- * expired in the cluster, it grants nothing and sets *exists to false. */
+/* Copies the lease `id` from the Holdfast cluster to etcd, with the same id and time to live.  If
+ * the lease has already expired in Holdfast, copies nothing and sets `*exists` to false. */
 static int grant(struct way_back *back, uint64_t id, bool *exists)
 {
     Etcd__GrantRequest request = ETCD__GRANT_REQUEST__INIT;
@@ -50,8 +52,9 @@ static int grant(struct way_back *back, uint64_t id, bool *exists)
     return is_granted ? COMMAND_OK : import_fail_etcd(back->etcd);
 }
 
-/* Writes `n` keys to etcd in one transaction, but skips those whose lease has expired.  Each lease
- * is granted only now, just before its keys, because its time starts to run when it is granted. */
+/* Writes `n` keys to etcd in one transaction, but skips the keys whose lease has expired.  A
+ * lease's time to live starts to run when it is granted, so each lease is granted in etcd only just
+ * before its keys are written. */
 static int put_group(struct way_back *back, Etcd__KeyValue *const *kvs, size_t n)
 {
     Etcd__PutRequest puts[TXN_OPS];

@@ -1,13 +1,15 @@
-/* import_copy.c - copies etcd's keys while its clients still write.  Once they have stopped, it
- * cuts over: it verifies the copy, adds leases and users, and opens the cluster to clients.
+/* import_copy.c - copies etcd's keys while etcd's clients still write.  Once the clients have
+ * stopped, the import cuts over: it verifies the copy, adds leases and users, and opens the
+ * Holdfast cluster to clients.
  *
- * A watch on all keys starts before the first page of keys is read.  Each page is read at the
- * revision that is the latest at that moment, so a compaction in etcd cannot make it fail.  The
- * changes from the watch are stored between the pages.  Storing a change twice does no harm.  So
- * the copy is exact as soon as the watch has reached the revision of the last page.
+ * A watch on all keys starts before the first page of keys is read.  Each page is read at etcd's
+ * latest revision, so a compaction in etcd cannot make the read fail.  Between pages, the import
+ * stores the changes that the watch has delivered.  Storing a change twice does no harm.  So the
+ * copy is exact as soon as the watch has reached the revision of the last page.
  *
- * Up to that revision, changes are *loaded* (IMPORT_LOAD): in any order, and without a history.
- * Later revisions are *appended* (IMPORT_APPEND): whole, in order, and kept in the history.
+ * Up to that revision, changes are *loaded* (IMPORT_LOAD): they come in any order, and leave no
+ * history.  Later revisions are *appended* (IMPORT_APPEND): each comes whole and in order, and is
+ * kept in the history.
  *
  *     etcd      ... 100 ..... 103 .... 107   108   109
  *     pages         first     second   last
@@ -35,10 +37,11 @@
 enum {
     BATCH_BYTES = 1024 * 1024,
     POLL_US = 250 * 1000,
-    /* The import finishes only after etcd has had no put for at least this long. */
+    /* The import finishes only after no key has been put in etcd for at least this long. */
     QUIET_MIN_MS = 1000,
     QUIET_POLL_US = 25 * 1000,
-    /* Without --follow, the copy starts over at most this often because etcd has compacted. */
+    /* If etcd compacts revisions that the copy still needs, the copy starts over.  Without
+     * --follow, it does so at most this many times. */
     RESTARTS_MAX = 3,
 };
 
@@ -52,8 +55,9 @@ struct copy {
     struct target *target;
     struct move *move;
     uint64_t position; /* The watch has delivered all changes up to this revision. */
-    /* The revision from which on the copy equals etcd, or UINT64_MAX until the last page is read.
-     * Changes up to it are sent with IMPORT_LOAD, and later ones with IMPORT_APPEND. */
+    /* The first revision at which the copied keys equal etcd's, or UINT64_MAX until the last page
+     * of keys has been read.  Changes up to this revision are sent with IMPORT_LOAD, and later
+     * changes with IMPORT_APPEND. */
     uint64_t exact_at;
     uint64_t latest; /* The highest revision of any change that was queued for IMPORT_LOAD. */
     /* Collects the changes or leases for the next request to the cluster. */
@@ -62,7 +66,9 @@ struct copy {
      * because IMPORT_APPEND accepts only whole revisions. */
     struct batch partial;
     bool in_revision; /* True if the watch has delivered some changes of revision `position + 1`. */
-    uint64_t puts;    /* Counts the puts that the watch has delivered, to detect active clients. */
+    /* The number of puts that the watch has delivered.  It shows whether clients still write to
+     * etcd. */
+    uint64_t puts;
 };
 
 /* ---- Collecting changes in batches, and sending them to the cluster */
@@ -107,7 +113,8 @@ static void take_partial(struct copy *copy)
 
 /* ---- Following etcd's changes through the watch */
 
-/* Call this when the watch has delivered all changes of revision `position + 1`. */
+/* Completes revision `copy->position + 1`, and advances `position` to it.  Call this when the watch
+ * has delivered all changes of that revision. */
 static int end_revision(struct copy *copy)
 {
     int status = COMMAND_OK;
@@ -121,9 +128,9 @@ static int end_revision(struct copy *copy)
     return status;
 }
 
-/* Queues one change from the watch.  IMPORT_APPEND needs a whole revision in one request.  A
- * revision that is too large for that is sent with IMPORT_LOAD instead, at the price that the
- * cluster drops its history before that revision. */
+/* Queues one change that the watch on etcd has delivered.  IMPORT_APPEND needs all changes of a
+ * revision in one request.  If a revision is too large for one request, it is sent with IMPORT_LOAD
+ * instead.  The drawback is that the cluster then drops its history before that revision. */
 static int add_change(struct copy *copy, const struct kv_item *change)
 {
     size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
@@ -150,8 +157,8 @@ static int on_event(struct copy *copy, const Etcd__Event *event)
         if (status != COMMAND_OK)
             return status;
     }
-    /* A revision is missing.  Old releases of etcd can lose deletes at a compaction without
-     * reporting an error. */
+    /* A gap in the revisions means that history is lost.  Old releases of etcd can lose deletes
+     * during a compaction without reporting an error. */
     if (change.revision != copy->position + 1)
         return IMPORT_HISTORY_LOST;
     copy->in_revision = true;
@@ -198,9 +205,9 @@ static int read_changes(struct copy *copy, uint64_t revision)
     return status;
 }
 
-/* Copies all changes up to etcd's current revision, so that the cluster equals etcd at
- * copy->position.  It sends a request even if nothing has changed, because the response shows
- * whether another etcd-import has taken over. */
+/* Copies all changes up to etcd's current revision.  Afterwards the Holdfast cluster has the same
+ * keys as etcd had at copy->position.  A request goes to Holdfast even if nothing has changed,
+ * because the response shows whether another etcd-import process has taken over. */
 static int catch_up(struct copy *copy)
 {
     uint64_t revision;
@@ -293,8 +300,8 @@ static int copy_leases(struct copy *copy, const struct lease_ids *ids, uint64_t 
     return status;
 }
 
-/* Reads all keys of etcd again at the revision of the copy, and compares their digest with the
- * cluster's. */
+/* Verifies the copy.  Reads all of etcd's keys again, at the revision that the copy has reached,
+ * and compares their digest with the Holdfast cluster's digest. */
 static int compare(struct copy *copy, struct survey *survey)
 {
     survey->scan.revision = copy->position;
@@ -314,8 +321,9 @@ static int compare(struct copy *copy, struct survey *survey)
     return IMPORT_INCOMPLETE;
 }
 
-/* Fails if a client has written to etcd since `since_ms`, and first waits until that is at least
- * QUIET_MIN_MS ago.  Only puts count, because expiring leases delete keys without any client. */
+/* Waits until at least QUIET_MIN_MS have passed since `since_ms`, and then fails if a client has
+ * written to etcd in that time.  Only puts count as writes, because an expiring lease deletes keys
+ * without any client. */
 static int check_quiet(struct copy *copy, uint64_t since_ms)
 {
     while (clock_monotonic_ms() - since_ms < QUIET_MIN_MS)

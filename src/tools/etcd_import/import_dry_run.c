@@ -1,9 +1,9 @@
-/* import_dry_run.c - `holdfast etcd-import --dry-run` lists everything in an etcd that an import
- * would not copy.
+/* import_dry_run.c - `holdfast etcd-import --dry-run` lists everything in an etcd cluster that an
+ * import would not copy.
  *
- * Data that would make the import fail goes to standard error.  Things that the import would only
- * leave behind, such as passwords, go to standard output.  Where etcd does not reveal whether it
- * has something, the list says so. */
+ * Data that would make the import fail is listed on standard error.  Things that the import would
+ * merely leave behind, such as passwords, are listed on standard output.  For some things, etcd
+ * does not reveal whether they exist, and the list says so. */
 #include "import_dry_run.h"
 
 #include "accounts.h"

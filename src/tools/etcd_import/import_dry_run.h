@@ -4,8 +4,8 @@
 
 #include "etcd_client.h"
 
-/* Lists what an import would leave behind, and any data that exceeds Holdfast's limits.  Returns
- * the exit status, which is IMPORT_REFUSED if there is such data. */
+/* Lists what an import would not copy from etcd, and any data that exceeds Holdfast's limits.
+ * Returns the exit status, which is IMPORT_REFUSED if any data exceeds the limits. */
 int import_dry_run(struct etcd *etcd, bool skips_users);
 
 #endif

@@ -1,5 +1,6 @@
-/* import_main.c - `holdfast etcd-import` copies an etcd into an empty Holdfast cluster, or back.
- * This file parses the flags, connects to both sides, and runs one of the modes.
+/* import_main.c - `holdfast etcd-import` copies an etcd cluster into an empty Holdfast cluster, or
+ * the other way round.  This file parses the flags, connects to both sides, and runs one of the
+ * modes.
  *
  *   import_copy.c     copies the keys, follows etcd's changes, and finishes the import
  *   import_dry_run.c  lists what an import would not copy (--dry-run)
@@ -123,8 +124,8 @@ static int copy(struct import *import)
     move->to = import->back ? &import->etcd : cluster;
     int status =
         import->back ? import_back(move) : import_run(move, &import->target, import->follow);
-    /* Finding the users that need a new password takes a login attempt for each.  So do that only
-     * now, when clients no longer wait for the import to finish. */
+    /* Tell the operator which users need a new password.  Finding them takes one login attempt per
+     * user, so it is done last, when clients are no longer waiting for the import. */
     if (move->has_added_users)
         import_advise_passwords(move);
     accounts_clear(&move->source);

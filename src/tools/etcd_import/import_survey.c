@@ -39,7 +39,8 @@ void import_show_progress(const char *verb, const struct etcd_scan *scan)
 int import_fail_etcd(const struct etcd *etcd)
 {
     const char *text = etcd->error.text, *advice = "";
-    /* The server is Holdfast, and the hints below name flags that apply only to a real etcd. */
+    /* If `db` is set, the server is Holdfast.  Give no hint then, because the hints below name
+     * flags that apply only to a real etcd. */
     if (etcd->db != NULL)
         advice = "";
     else if (strstr(text, "user name is empty") != NULL)
@@ -77,9 +78,9 @@ int import_refuse_data(void)
     return command_fail(IMPORT_REFUSED, "change or delete that in etcd first");
 }
 
-/* The lease of each key is collected too, in addition to the server's list of leases.  If the
- * source is a Holdfast cluster, that list omits the implicit lease of a key with its own time to
- * live. */
+/* This function collects the lease of each key in addition to asking the server for its list of
+ * leases.  The list alone is not enough if the source is a Holdfast cluster, because it omits the
+ * implicit leases of keys that have their own time to live. */
 bool import_survey(struct etcd *etcd, struct survey *out)
 {
     while (!out->scan.ended) {

@@ -36,7 +36,8 @@ int import_refuse_data(void);
 bool import_is_progress_due(void);
 /* Prints a line such as "copied 100 of 5000 keys" if a progress message is due. */
 void import_show_progress(const char *verb, const struct etcd_scan *scan);
-/* Prints etcd->error, with a hint if a flag seems to be missing, and returns the exit status. */
+/* Prints etcd->error, and adds a hint if the likely cause is a missing command-line flag.  Returns
+ * the exit status. */
 int import_fail_etcd(const struct etcd *etcd);
 
 #endif

@@ -13,10 +13,11 @@
 struct target {
     struct holdfast *db;
     uint32_t timeout_ms;
-    /* The random id of this run's import.  It is 0 before the import begins and after it finishes,
-     * so any other value means that the cluster may be refusing clients. */
+    /* The random id of the import.  It is nonzero only while the import is in progress, and the
+     * cluster may be refusing clients during that time. */
     uint64_t session;
-    /* The remaining fields are from the cluster's response to the last step. */
+    /* The remaining fields come from the cluster's response to the most recent step of the
+     * import. */
     uint64_t revision, digest;
     uint64_t n_keys_and_leases;
     /* True if the cluster's keys equal etcd's at `revision`, so that a copy can resume from
@@ -25,9 +26,12 @@ struct target {
 };
 
 /* Begins an import from the etcd cluster with the id `source`, whose current revision is
- * `revision`.  It takes over an unfinished import, and with `revision` 0 it does only that. */
+ * `revision`.  If an earlier import is unfinished, this one takes it over.  Pass 0 for `revision`
+ * to only take over an unfinished import, and never start a new one. */
 int target_begin(struct target *target, uint64_t source, uint64_t revision);
-/* Sends one step of the import that target_begin has begun, and waits until it is applied. */
+/* Begins an import from the etcd cluster with the id `source`, whose current revision is
+ * `revision`.  If an earlier import is unfinished, this run takes it over.  If `revision` is 0, the
+ * function only takes over, and never begins a new import. */
 int target_step(struct target *target, enum import_action action, uint64_t revision,
                 struct slice items);
 /* Deletes all keys and leases that the cluster has imported so far. */

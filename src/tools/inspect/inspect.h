@@ -1,5 +1,5 @@
-/* inspect.h - the options and counters of one run of `holdfast inspect`, which its subcommands log,
- * state and meta share. */
+/* inspect.h - the options and counters of one run of `holdfast inspect`.  The subcommands `log`,
+ * `state` and `meta` share them. */
 #ifndef TOOLS_INSPECT_INSPECT_H
 #define TOOLS_INSPECT_INSPECT_H
 
@@ -27,12 +27,13 @@ enum inspect_table {
 struct inspect {
     char path[OPTION_PATH_MAX]; /* The node's data directory. */
     bool json, export;
-    /* The values of --first, --last and --limit.  Without those flags, `from` is 0, and the other
-     * two are UINT64_MAX. */
+    /* `from`, `to` and `limit` hold --first, --last and --limit.  `from` defaults to 0, and the
+     * other two to UINT64_MAX. */
     uint64_t from, to, limit;
     struct slice prefix;
     size_t table; /* Holds an enum inspect_table; flag_choice needs the type size_t. */
-    /* These count the entries or rows that were printed, and those that were damaged or missing. */
+    /* `shown` counts the entries or rows that were printed, and `damaged` counts those that were
+     * damaged or missing. */
     uint64_t shown, damaged;
     struct kv_op *ops; /* Scratch space into which the operations of a log entry are decoded. */
     /* All output goes to this memory stream, whose buffer is `text`.  inspect_print copies it to

@@ -1,6 +1,6 @@
-/* inspect_auth.c - formats the commands about roles, tokens, users and leases for `holdfast
- * inspect`.  Each has one function for text and one for JSON.  The hashes of secrets are never
- * printed. */
+/* inspect_auth.c - formats the logged commands that concern roles, tokens, users and leases, for
+ * `holdfast inspect`.  Each kind of command has one function for text and one for JSON.  The hashes
+ * of secrets are never printed. */
 #include "inspect_auth.h"
 
 #include "inspect.h"

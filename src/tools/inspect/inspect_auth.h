@@ -7,9 +7,9 @@
 
 #include <stdio.h>
 
-/* Describes the role, token, change to a user, or lease in `command`, without any hashes of
- * secrets.  It writes nothing for other commands.  If `json` is not NULL, it adds members to that
- * open object.  Otherwise it writes text to `out`. */
+/* Describes `command` if it concerns a role, a token, a user or a lease, and otherwise writes
+ * nothing.  Hashes of secrets are left out.  If `json` is not NULL, the description is added as
+ * members of that open object.  Otherwise it is written to `out` as text. */
 void inspect_write_auth(FILE *out, struct json *json, const struct command *command);
 
 #endif

@@ -26,8 +26,9 @@ enum { PREVIEW_MAX = 64 };
 
 struct keys_walk {
     struct inspect *inspect;
-    struct json json; /* Holds the output line that is being built, with --output=json. */
-    /* The last key listed of the current lease, or NULL if that lease has no more keys. */
+    struct json json; /* With --output=json, the output line is built here. */
+    /* The key after which the listing of the current lease's keys continues, or NULL if that lease
+     * has no more keys. */
     struct blob *after;
     uint64_t lease; /* The id of the lease that was printed last. */
     /* For the history, `at` is the next change to print.  `end` is where the history ended when the
@@ -150,8 +151,9 @@ static void show_change(struct keys_walk *walk, const struct kv_change *change)
     end_line(walk);
 }
 
-/* Prints the next batch of changes.  Over all calls, the output runs from the oldest revision whose
- * changes are all still stored to the revision that was the latest at the first call. */
+/* Prints the next batch of changes.  Repeated calls print a contiguous range of revisions.  The
+ * range begins at the oldest revision whose changes are all still stored, and ends at the revision
+ * that was current at the first call. */
 static enum err show_changes(void *arg, struct statemachine *sm, bool *done)
 {
     struct keys_walk *walk = arg;

@@ -1,4 +1,5 @@
-/* inspect_keys.h - prints the parts of the state that only the state machine can decode. */
+/* inspect_keys.h - prints keys, their history and leases.  Only the state machine can decode these
+ * parts of the state. */
 #ifndef TOOLS_INSPECT_INSPECT_KEYS_H
 #define TOOLS_INSPECT_INSPECT_KEYS_H
 
@@ -7,8 +8,8 @@
 #include <holdfast/err.h>
 #include <holdfast/readonly.h>
 
-/* Prints the keys, their history or the leases, as inspect->table selects, from the open state
- * `readonly`. */
+/* Prints the keys, their history or the leases, depending on inspect->table.  `readonly` is the
+ * open state to read from. */
 MUST_CHECK enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly);
 
 #endif

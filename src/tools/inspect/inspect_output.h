@@ -15,12 +15,12 @@ extern const char *const inspect_table_names[];
  * it prints an error, sets *status to the exit status, and returns NULL. */
 struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, int *status);
 
-/* Copies the output buffer of the struct inspect `arg` to standard output, and empties it.  This
- * can block, so call it only while no read transaction is open. */
+/* Copies the output buffer to standard output, and empties the buffer.  `arg` points to the struct
+ * inspect.  This can block, so call it only while no read transaction is open. */
 void inspect_print(void *arg);
 
-/* Closes `readonly`, prints the remaining output, and frees the buffer.  If `err` is OK, it returns
- * `status`.  Otherwise it reports that `what` ("log" or "state") cannot be read further, and
+/* Closes `readonly`, prints the remaining output, and frees the output buffer.  Returns `status` if
+ * `err` is OK.  Otherwise reports that `what` ("log" or "state") cannot be read further, and
  * returns exit status 1. */
 int inspect_close(struct inspect *inspect, struct readonly *readonly, const char *what,
                   enum err err, int status);

@@ -71,7 +71,8 @@ static void write_idempotency_row(FILE *out, struct json *json, const struct rea
 
 /* ---- Decoding and formatting one row */
 
-/* Returns true for the row of the auth table that holds the time by which tokens expire. */
+/* Returns true for the row of the auth table that holds the cluster's clock, against which the
+ * expiry of tokens is checked. */
 static bool is_clock(const struct readonly_item *item)
 {
     return item->table == TABLE_AUTH && slice_equal(item->key, slice_text("c"));
@@ -94,8 +95,8 @@ void inspect_write_member_json(struct json *json, const struct member_info *memb
     json_bytes(json, "http_addr", member->http_addr);
 }
 
-/* Prints the time by which tokens expire.  It is stored in milliseconds, as eight big-endian
- * bytes. */
+/* Prints the cluster's clock, against which the expiry of tokens is checked.  `content` holds the
+ * time in milliseconds, as eight big-endian bytes. */
 static void write_clock(FILE *out, struct json *json, struct slice content)
 {
     const char *time = TIME_TEXT(big_endian_get(content.data, 8));
@@ -118,8 +119,9 @@ static void write_damaged(FILE *out, struct json *json, const struct readonly_it
             COUNTED(item->content.size, "byte"));
 }
 
-/* Returns false if the row is damaged.  Members, roles and tokens are stored as the commands that
- * created them, so for their rows it also fills in *command. */
+/* Checks that a row can be decoded, and returns false if it is damaged.  Members, roles and tokens
+ * are stored as the commands that created them.  For such a row, the decoded command is stored in
+ * *command. */
 static bool decode(const struct readonly_item *item, struct command *command)
 {
     if (item->err != OK)

@@ -163,7 +163,8 @@ enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *o
         return ERR_CORRUPT;
     if (decode_body(body, ops, out) != OK || !header_fits_type(&header, out->type))
         return ERR_CORRUPT;
-    /* `out->type` is not enough here, because a COMMAND_NEXT decodes as a COMMAND_PROGRAM. */
+    /* Read the type from the encoded bytes.  `out->type` may differ, because COMMAND_NEXT (a type
+     * for upgrade tests) decodes as COMMAND_PROGRAM. */
     enum command_type encoded_type = *(const unsigned char *)body.data;
     out->version = version_of_command(encoded_type, out);
     if (out->version > cluster_version_supported())

@@ -13,7 +13,8 @@
 enum {
     START_SIZE = 2,
     IDENTITY_SIZE = 12,
-    /* The idempotency part has this size, plus the bytes of `key` and `done`. */
+    /* The fixed size of the idempotency part of a command's header.  The bytes of the fields `key`
+     * and `done` of struct idempotency come on top of it. */
     IDEMPOTENCY_SIZE = 15,
     PART_IDENTITY = 1 << 0,
     PART_IDEMPOTENCY = 1 << 1,

@@ -20,8 +20,8 @@
 
 enum { HEADER_SIZE = 8, ANY_GRANT = 0 };
 
-/* Returns NULL if the first number is 0, which is valid neither as a lease id nor as an elapsed
- * time. */
+/* Encodes a lease command.  numbers[0] is a lease id or an elapsed time.  Neither may be 0, so the
+ * function returns NULL in that case. */
 static struct blob *encode(enum command_type type, bool flag, const uint64_t *numbers, size_t n)
 {
     if (numbers[0] == 0)

@@ -29,7 +29,8 @@ struct slice command_split(struct slice command, struct command_header *header);
 /* Each bit stands for one field of struct kv_op.  A set of these bits says which fields an
  * operation uses, or which fields a type of operation or a cluster version allows. */
 enum field {
-    /* These eight bits are encoded as a mask.  An operation stores only the fields in its mask. */
+    /* Each encoded operation has a mask of these eight bits, and contains only the fields whose bit
+     * is set. */
     FIELD_NUMBER = 1 << 0,
     FIELD_REVISION = 1 << 1,
     FIELD_LEASE = 1 << 2,
@@ -38,14 +39,15 @@ enum field {
     FIELD_END = 1 << 5,
     FIELD_SKIP = 1 << 6,
     FIELD_OPTIONS = 1 << 7,
-    /* These bits are encoded in the operation's 16-bit options field, whose low byte holds a
-     * guard's aspect and relation. */
+    /* These bits are encoded in the high byte of the operation's 16-bit options field.  The low
+     * byte describes a guard (a condition): what it compares, and with which relation. */
     FIELD_KEEP_VALUE = 1 << 8,
     FIELD_KEEP_LEASE = 1 << 9,
     FIELD_DEFERRABLE = 1 << 10,
     FIELD_HOLDS_IF_EMPTY = 1 << 11,
     FIELD_DRY_RUN = 1 << 12,
-    FIELD_MIN = 1 << 13, /* The bounds `min` and `max` are stored after the options field. */
+    /* If FIELD_MIN or FIELD_MAX is set, the bound `min` or `max` follows the options field. */
+    FIELD_MIN = 1 << 13,
     FIELD_MAX = 1 << 14,
     /* These bits are not encoded themselves.  They are used only to check which fields an operation
      * may have. */
@@ -62,8 +64,8 @@ enum field {
 /* Returns the bits of enum field for all fields of `op` that are not zero or empty. */
 unsigned command_op_fields(const struct kv_op *op);
 enum err command_decode_program(struct slice body, struct kv_op *ops, struct command *out);
-/* Returns true if `body` is a COMMAND_PROGRAM whose second byte says that no operation writes.
- * Does not decode the operations. */
+/* Returns true if `body` is a batch or transaction (COMMAND_PROGRAM) whose header marks it as
+ * read-only.  Does not decode the operations. */
 bool command_is_readonly_program(struct slice body);
 
 /* ---- Commands about roles and tokens (command_auth.c) */

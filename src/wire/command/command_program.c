@@ -1,10 +1,11 @@
 /* command_program.c - encodes, decodes and validates programs.  A program is a transaction in the
- * form of a flat list of operations, some of which skip those that follow.  A flat list can express
- * nested transactions of any shape, and neither decoding nor applying it needs recursion.
+ * form of a flat list of operations, in which an operation may skip some of the following ones.  A
+ * flat list can express nested transactions of any shape, and neither decoding nor applying it
+ * needs recursion.
  *
  * An encoded operation has a mask of its nonzero fields, and stores only those fields.  So each
- * program has exactly one encoding.  One comparison of masks also rejects every field that the type
- * of operation does not use. */
+ * program has exactly one encoding.  The mask also lets a single comparison reject all fields that
+ * the operation's type does not use. */
 #include <holdfast/command_program.h>
 
 #include "../cursor.h"
@@ -19,8 +20,9 @@
 
 enum { HEADER_SIZE = 4, OP_HEADER_SIZE = 8 };
 
-/* An operation begins with a byte that holds its type, scope and condition.  Its 16-bit options
- * field holds the aspect, the relation, and the bits of FIELDS_IN_OPTIONS. */
+/* An encoded operation begins with a byte that holds its type, scope and condition.  Its 16-bit
+ * options field holds the bits of FIELDS_IN_OPTIONS, and a guard's `aspect` (what it compares) and
+ * `relation` (the comparison operator). */
 enum {
     TYPE_MASK = 0x0f,
     SCOPE_SHIFT = 4,
@@ -113,8 +115,8 @@ static bool queue_op_valid(const struct kv_op *op)
            (op->to.size <= KEY_SIZE_MAX && op->lease != 0 && !kv_op_overlaps_claims(op));
 }
 
-/* `fields` is command_op_fields(op).  The list has `n` operations, and `n_following` of them come
- * after `op`. */
+/* Returns true if `op` is a valid operation.  `fields` must be command_op_fields(op).  The command
+ * has `n` operations in all, and `n_following` of them come after `op`. */
 static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t n_following, uint32_t n)
 {
     bool is_one_key = op->scope == SCOPE_KEY;

@@ -14,18 +14,24 @@
 #define BIT(number) (UINT64_C(1) << (number))
 
 enum {
-    OP_TYPES = 16, /* The encoding has four bits for the type of an operation. */
-    /* This bit is combined with those of enum field.  It stands for the type of operation itself,
-     * in the version that introduces that type. */
+    /* An extra bit in `fields` of struct version, next to the bits of enum field.  It is set if the
+     * version introduces the operation type itself. */
+    OP_TYPES = 16,
+    /* A flag for `fields` in struct version, used alongside the bits of enum field.  It means that
+     * the version introduces the operation type itself. */
     OPERATION = 1 << 30
 };
 
 /* What one cluster version adds to the versions before it. */
 struct version {
-    uint64_t commands; /* BIT(type) is set for each new enum command_type. */
-    /* For each enum kv_op_type, the new bits of enum field, and OPERATION if the type is new. */
+    /* A bit mask of the commands that this version adds: BIT(type) for each enum command_type. */
+    uint64_t commands;
+    /* Indexed by enum kv_op_type.  Each element has the bits of enum field that this version adds
+     * to the operation type.  The bit OPERATION is set if the type itself is new. */
     unsigned fields[OP_TYPES];
-    uint64_t aspects; /* BIT(aspect) is set for each new enum kv_aspect that guards can compare. */
+    /* BIT(aspect) is set for each new enum kv_aspect (a property of a key that a transaction's
+     * condition can test). */
+    uint64_t aspects;
     struct version_rules rules;
 };
 
@@ -72,8 +78,9 @@ const struct version_rules *version_rules(uint16_t version)
     return &versions[min_u64(version, CLUSTER_VERSION_NEWEST)].rules;
 }
 
-/* Returns the lowest cluster version that has the operation's type, fields and aspect, or
- * UINT16_MAX if no version has them all. */
+/* Returns the lowest cluster version that supports the type of `op`, the fields that it uses, and
+ * the property that it compares (op->aspect).  Returns UINT16_MAX if no version supports them
+ * all. */
 static unsigned version_of_op(const struct kv_op *op)
 {
     unsigned fields = OPERATION | (command_op_fields(op) & ~(unsigned)FIELD_OPTIONS);

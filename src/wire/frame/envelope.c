@@ -1,5 +1,5 @@
-/* envelope.c - encodes and validates the envelope: the first bytes of each HTTP body between nodes,
- * which name the sender and the receiver. */
+/* envelope.c - encodes and validates the envelope.  The envelope is the start of each HTTP body
+ * that one node sends to another, and names the sender and the receiver. */
 #include <holdfast/envelope.h>
 
 #include "../cursor.h"
@@ -33,8 +33,9 @@ void envelope_encode(const struct envelope *envelope, unsigned char out[ENVELOPE
 /* Decodes the envelope into `out`.  Returns NULL if it is valid, or else a message that says what
  * is wrong.
  *
- * The magic and the frame versions are checked before the checksum, and have the same offsets in
- * every release.  So another protocol or another release is not reported as corruption. */
+ * The magic number and the frame versions have the same offsets in every release, and are checked
+ * before the checksum.  So data from another protocol or another release is not reported as
+ * corrupt. */
 static const char *envelope_error(struct slice bytes, struct envelope *out)
 {
     if (bytes.size < ENVELOPE_SIZE)

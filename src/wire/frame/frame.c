@@ -18,8 +18,8 @@
 
 #include <string.h>
 
-/* The encoded sizes of the frame bodies.  A HEADER_SIZE is the fixed part of a body that continues
- * with parts of variable size. */
+/* The encoded sizes of the frame bodies.  For a body of variable size, the constant *_HEADER_SIZE
+ * gives the size of the fixed part at its start. */
 enum {
     FORWARD_HEADER_SIZE = 16,
     REPLY_HEADER_SIZE = 8,
@@ -337,7 +337,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_ACKNOWLEDGED:
         return ACKNOWLEDGED_SIZE;
     }
-    /* This fails on purpose: the switch handles every valid type. */
+    /* Only an invalid type gets here, so this assertion always fails. */
     ASSERT(frame->type == FRAME_RAFT);
     return 0;
 }

@@ -1,5 +1,5 @@
-/* frame_private.h - the sizes that all frames share, and the functions of frame_raft.c that frame.c
- * calls for the body of a Raft message. */
+/* frame_private.h - defines the sizes that all frames share.  It also declares the functions in
+ * frame_raft.c that frame.c calls to handle the body of a Raft message. */
 #ifndef WIRE_FRAME_PRIVATE_H
 #define WIRE_FRAME_PRIVATE_H
 

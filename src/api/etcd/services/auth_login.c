@@ -39,13 +39,14 @@
 enum { LOGIN_REQUEST_MAX = 2 * PASSWORD_SIZE_MAX };
 
 struct login {
-    /* The password parsed as a token, if the client has given a token as its password. */
+    /* A client may give a Holdfast token in place of its password.  In that case, this is the
+     * parsed token. */
     struct credential claimed;
     /* The stored user with the requested name, or all zeros if there is no such user. */
     struct auth_token user;
     char name[IDENTITY_NAME_MAX + 1]; /* The requested user name, or "" if the name is invalid. */
-    /* Two hashes for the limit on wrong passwords.  `login_key` identifies the client's address
-     * with the user name, and `guess_key` also includes the password that was tried. */
+    /* These two hashes are used to rate-limit wrong passwords.  `login_key` covers the client's
+     * address and the user name.  `guess_key` also covers the password that was tried. */
     uint64_t login_key, guess_key;
     char derived[LOGIN_TOKEN_SIZE + 1];
     char *token;

@@ -33,9 +33,10 @@ static void sort_names(char **names, size_t n)
         qsort(names, n, sizeof *names, compare_names);
 }
 
-/* Handles a user or role that was not in the list from the node.  The first lookup covers only the
- * client's own user and roles, so it is repeated with all of them, which the node allows only to
- * administrators.  If that second lookup has failed too, the call fails with `err`. */
+/* Called when the requested user or role is missing from the list that the node returned.  The
+ * first lookup (`own`) lists only the client's own user and roles.  In that case, this function
+ * looks again among all users and roles, which only an administrator may do.  After that second
+ * lookup, it fails the call with `err`. */
 static void not_found(struct call *call, enum err err)
 {
     if (call->op.auth.own)

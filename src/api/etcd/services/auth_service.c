@@ -132,8 +132,9 @@ static enum err hash(struct call *call)
     return password_set(&password->user, slice_text(password->text));
 }
 
-/* Hashes the password `text` in the background, and then calls `finish`.  As in etcd, the request's
- * `bcrypt_hash` is ignored if there is a password.  A request with only that hash is refused. */
+/* Hashes the password `text` in the background, and then calls `finish`.  As in etcd, `bcrypt_hash`
+ * is ignored if `text` is not empty.  A request that has `bcrypt_hash` but no password is
+ * refused. */
 static void hash_password(struct call *call, const char *text, const char *bcrypt_hash,
                           void (*finish)(struct call *))
 {

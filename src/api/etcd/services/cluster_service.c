@@ -1,11 +1,11 @@
-/* cluster_service.c - etcd's methods that list and change the members, and MoveLeader.  What etcd
- * calls a member's peer URL is its raft address with a scheme in front.
+/* cluster_service.c - implements etcd's methods that list and change the members, and MoveLeader.
+ * A member's "peer URL" in etcd's API is its raft address with a scheme in front.
  *
  * In Holdfast every new member starts as a Raft learner, and normally becomes a voter automatically
- * once it has caught up.  etcd's clients expect that a learner waits for MemberPromote.  So only a
- * member that was added with `isLearner` is reported as a learner.  Any other new member is shown
- * like an etcd voter that has not started yet, without a name or a client URL, until it can
- * vote. */
+ * once it has caught up.  But etcd's clients expect a learner to wait for MemberPromote.  So a
+ * member is reported as a learner only if it was added with `isLearner`.  Any other new member is
+ * reported without a name or a client URL until it can vote.  That is how etcd shows a voter that
+ * has not started yet. */
 #include "../../call.h"
 #include "../../http_worker.h"
 #include "../../monitoring/node_info.h"
@@ -195,9 +195,9 @@ static bool take_address(struct call *call, char **urls, size_t n)
     return true;
 }
 
-/* Prepares a change of this type for the member that the request names, and returns that member.
- * Returns NULL, and ends the call, if the member does not exist or the members could not be
- * read. */
+/* Prepares a membership change of the given `type` for the member that the request names, and
+ * returns that member.  Returns NULL, and ends the call, if the member does not exist or the list
+ * of members could not be read. */
 static const struct node_member *take_member(struct call *call, enum member_change_type type)
 {
     const Etcd__MemberRequest *request = call->rpc->request;

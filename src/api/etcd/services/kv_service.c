@@ -57,18 +57,21 @@ struct streaming {
     bool fetching;
 };
 
-/* One message of a RangeStream, which wraps a RangeResponse with the current page of `range`. */
+/* One message of a RangeStream.  The message wraps a RangeResponse, which holds the current page of
+ * `range`. */
 struct chunk {
     const struct range_read *range;
     /* The field of the wrapper that holds `response`.  It is NULL while `size` is computed, so that
      * the wrapper's bytes are not counted. */
     const ProtobufCFieldDescriptor *field;
-    /* The RangeResponse without its keys, which are encoded from the page. */
+    /* The RangeResponse without its keys.  The keys are encoded directly from the current page of
+     * `range`. */
     Etcd__RangeResponse response;
     uint64_t size; /* The protobuf size of `response`, including the page's keys. */
 };
 
-/* Encodes a struct chunk.  It writes no JSON brackets, because RangeStream exists only in gRPC. */
+/* Encodes `arg`, a struct chunk.  Only protobuf is supported, because RangeStream exists only in
+ * gRPC and not in the JSON gateway. */
 static void encode_chunk(struct encoder *encoder, const void *arg)
 {
     const struct chunk *chunk = arg;
@@ -187,8 +190,8 @@ void etcd_delete(struct call *call)
 }
 
 /* Delays the response to Compact until this node has applied the compaction.  Otherwise the
- * client's next serializable read could still see the compacted revisions.  (After other writes,
- * such a read waits for the write's revision, but a compaction creates no revision.)
+ * client's next serializable read could still see the compacted revisions.  (A serializable read
+ * waits for the revision of the client's last write, but a compaction creates no revision.)
  *
  * With `physical`, the response also waits until this node has deleted the old versions from its
  * disk, which may take longer than the default timeout. */

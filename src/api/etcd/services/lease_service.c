@@ -21,7 +21,8 @@
 #include <src/api/etcd/etcd.pb-c.h>
 
 enum {
-    /* Shorter TTLs are raised to this minimum, as etcd does with its default election timeout. */
+    /* A shorter TTL is raised to this minimum.  etcd has the same minimum when it runs with its
+     * default election timeout. */
     TTL_MIN_S = 2,
     RENEWALS_MAX = 1024, /* The most keepalives that one stream may have in flight to the leader. */
 };
@@ -34,9 +35,9 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
     return response;
 }
 
-/* Returns the header for a response that came from the leader.  This node may not have applied the
- * writes that it has already acknowledged, so the revision is raised to that of this worker's
- * latest write. */
+/* Returns the header for a response whose content came from the leader.  This node may have
+ * acknowledged writes that it has not applied yet.  So the header's revision is at least that of
+ * the latest write that this worker has acknowledged. */
 static Etcd__Header header_after_leader(struct call *call)
 {
     uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written_revision;
@@ -47,8 +48,9 @@ static Etcd__Header header_after_leader(struct call *call)
 
 static void on_granted(struct call *call)
 {
-    /* If the id is taken, the node refuses a grant with a different TTL or owner, and accepts an
-     * identical grant without creating anything.  etcd refuses both. */
+    /* etcd refuses every grant of a lease id that is already in use.  Our node refuses such a grant
+     * only if its TTL or owner differs, and otherwise succeeds without creating anything.  Report
+     * both cases with etcd's error. */
     bool differs = call->op.err == ERR_BAD_REQUEST;
     if (!differs && rpc_failed(call, 1))
         return;
@@ -152,9 +154,9 @@ void etcd_lease_keepalive(struct call *call)
 /* ---- LeaseTimeToLive, which gets the remaining time from the leader, and optionally lists the
  * lease's keys */
 
-/* Adds a page of the lease's keys to the response.  Unlike a key range, a lease's keys cannot be
- * read twice at one revision, to measure and then to stream them.  So they are all collected in
- * memory. */
+/* Adds a page of the lease's keys to the response.  A key range is read twice at one revision,
+ * first to measure the response and then to stream it.  A lease's keys cannot be read that way, so
+ * they are all collected in memory. */
 static void on_keys_listed(struct call *call)
 {
     const struct list_result *page = &call->op.lease.keys;

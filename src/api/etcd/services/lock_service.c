@@ -1,9 +1,10 @@
 /* lock_service.c - the handlers of etcd's Lock and Election services.  In this file, a "leader" is
- * the client that has won such an election, and not the Raft leader.
+ * the client that has won an election of the Election service, and not the Raft leader.
  *
  * Both services work alike.  Each candidate writes the key NAME/LEASE, and the candidate with the
- * oldest key holds the lock or leads.  etcd's client library implements locks with the same keys,
- * so its locks and these exclude each other.  lock_queue.c does the waiting. */
+ * oldest key holds the lock or leads.  etcd's client library implements its own locks with the same
+ * keys, so a lock held through that library also blocks this service, and vice versa.  lock_queue.c
+ * does the waiting. */
 #include "../../call.h"
 #include "../../lock_queue.h"
 #include "../../respond.h"
@@ -32,7 +33,8 @@
 
 enum {
     NAME_MAX_SIZE = KEY_SIZE_MAX - LOCK_KEY_SUFFIX_MAX,
-    /* A candidate that names no lease gets a new lease with this time to live. */
+    /* If a request for a lock or an election names no lease, it gets a new lease with this time to
+     * live. */
     DEFAULT_TTL_MS = 60 * 1000,
 };
 
@@ -42,11 +44,12 @@ struct observer {
      * limit of 1. */
     Etcd__RangeRequest oldest;
     struct range_read candidates;
-    /* Receives the result of read_leader.  `leader` is NULL if the election has no candidate. */
+    /* read_leader calls this function with its result.  `leader` is NULL if the election has no
+     * candidate. */
     void (*done)(struct call *call, Etcd__LeaderResponse *leader);
     struct watch_cursor watch;
-    /* The mod_revision of the winner's key in the last response.  Observe sends again only when it
-     * changes. */
+    /* The mod_revision of the election winner's key when the last response was sent.  The Observe
+     * call sends a new response only when that revision changes. */
     int64_t sent_revision;
     bool busy; /* True while a read of the candidates or a watch on them is in flight. */
 };
@@ -154,8 +157,8 @@ void etcd_unlock(struct call *call)
         call_write(call, command_encode_program(&op, 1), rpc_reply_done);
 }
 
-/* Sets or deletes the key that the request names as the leader's, but only if the key still has the
- * create revision with which the client won the election. */
+/* Sets or deletes the election key in `request->leader`, if the client is still the election's
+ * leader.  That is the case if the key still has the create revision with which the client won. */
 static void write_as_leader(struct call *call, enum kv_op_type type, void (*finish)(struct call *))
 {
     const Etcd__ProclaimRequest *request = call->rpc->request;
@@ -275,8 +278,9 @@ void etcd_leader(struct call *call)
         read_leader(call, reply_leader);
 }
 
-/* Schedules a read of the winner at the first revision that has changed a candidate.  Observe steps
- * through such revisions one at a time, so that it reports even a short-lived winner. */
+/* Called when the watch on an election's candidate keys returns.  Schedules a read of the
+ * election's winner as of the first revision that changed one of those keys.  The Observe RPC
+ * visits these revisions one at a time, so that it reports even a short-lived winner. */
 static void on_candidates_changed(struct call *call)
 {
     struct observer *observer = call->rpc->state;
@@ -288,7 +292,8 @@ static void on_candidates_changed(struct call *call)
         return;
     }
     observer->watch.next = kv_view_at(first.item.revision);
-    /* Free the changes now, because the next read waits until the client has read its messages. */
+    /* Free the list of changes now.  Otherwise it would stay in memory for as long as a slow client
+     * delays the next read. */
     op_clear_result(&call->op);
     observer->busy = false;
     stream_wake(call);

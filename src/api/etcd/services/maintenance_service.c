@@ -270,8 +270,9 @@ void etcd_health_watch(struct call *call)
     call_submit(call, OP_STATUS, open_health_stream);
 }
 
-/* Check is answered as a stream of one message, because rpc_reply would add etcd's response header,
- * which gRPC's health response does not have. */
+/* Handles the Check method of gRPC's health service.  The reply is sent as a stream of one message,
+ * and not with rpc_reply.  rpc_reply would add etcd's response header, which gRPC's health response
+ * does not have. */
 void etcd_health(struct call *call)
 {
     const Etcd__HealthRequest *request = call->rpc->request;

@@ -111,8 +111,8 @@ static void on_read_barrier(struct call *call)
         call_submit(call, OP_BACKUP_OPEN, on_snapshot_created);
 }
 
-/* The backup has all committed writes if there is a leader.  Without a leader, the node sends its
- * local state, as etcd does, because backups matter most during an outage. */
+/* If the cluster has a leader, the snapshot includes all committed writes.  Without a leader, the
+ * node sends its local state, as etcd does, because backups matter most during an outage. */
 void etcd_snapshot(struct call *call)
 {
     call_read_available(call, on_read_barrier);

@@ -3,19 +3,20 @@
  *
  * A watcher is a cursor into the stored history of changes.  It asks the node for the next page of
  * changes, sends them as events, and asks again.  If the client has not read its earlier responses,
- * the page is dropped and the cursor moves back, so a slow client costs no memory.  Such a watcher
- * is *stalled*, and reads the same changes again later.
+ * the page is dropped and the cursor moves back, so a slow client costs no memory.  The watcher is
+ * then *stalled*, and reads the same changes again later.
  *
  * A response contains only whole revisions, because a client that reconnects resumes after the
- * revision of its last event.  A revision that is larger than a page is therefore read twice: first
- * without values, because gRPC needs the message's size in advance, and then page by page to send
- * it.  Meanwhile that watcher is the stream's *sender*, and nothing else may be sent.
+ * revision of its last event.  A revision that is larger than a page is therefore read twice.  The
+ * first pass skips the values and only computes the message's size, which gRPC needs in advance.
+ * The second pass sends the revision page by page.  Meanwhile the watcher is the stream's *sender*,
+ * and nothing else may be sent.
  *
- * A client may ask for a *progress response*.  One with revision R promises that every watcher has
- * sent all events up to R, and no later event.  For example, with R = 10:
+ * A client may ask for a *progress response*.  A progress response with revision R promises that
+ * every watcher has sent all events up to R, and no later event.  For example, with R = 10:
  *
- *     watcher A has sent up to revision 7      it is *lagging*, and must send 8 to 10 first
- *     watcher B finds an event at revision 11  it is *held* until the progress response is sent */
+ *   watcher A has sent up to revision 7      it is *lagging*, and must send 8 to 10 first
+ *   watcher B finds an event at revision 11  it is *held* until the progress response is sent */
 #include "../../call.h"
 #include "../arena.h"
 #include "../encoder.h"
@@ -65,41 +66,43 @@ struct event_batch {
 struct watcher {
     RB_ENTRY(watcher) by_id;
     TAILQ_ENTRY(watcher) link;
-    /* The stream's list `stalled` or `held` while the watcher waits there, and otherwise NULL.  A
-     * watcher is stalled if it had to drop its changes because the stream could not send them. */
+    /* The list in which the watcher is waiting, or NULL.  It waits in the stream's list `stalled`
+     * if it had to drop its changes because the stream could not send them.  It waits in `held`
+     * until a progress response has been sent. */
     struct watchers *list;
-    /* `stream` is the client's Watch call.  `call` is its child, which reads this watcher's
-     * changes. */
+    /* `stream` is the client's Watch call.  `call` is a child call of `stream`, and reads the
+     * changes for this watcher. */
     struct call *stream, *call;
     struct event_format format;
     uint64_t next_revision; /* All events before this revision have been sent. */
-    /* The requested start revision if the node had not reached it at the watcher's creation, and
-     * otherwise 0. */
+    /* If the client asked to start at a revision that the node had not reached when the watcher was
+     * created, this is that revision.  Otherwise it is 0. */
     uint64_t future_start;
-    /* When the next periodic progress notification is due, if the client asked for those
-     * (`notifies`). */
+    /* If `notifies` is set, the time at which the next periodic progress notification is due. */
     uint64_t notify_ms;
     bool notifies;
-    bool resumed;    /* True while the watcher rereads changes that it had to drop earlier. */
+    /* True while the watcher rereads changes that it dropped when its stream could not send. */
+    bool resumed;
     bool has_own_id; /* True if the client has chosen the watch id. */
     struct watch_cursor cursor;
     /* Where the latest read of changes began, so that the read can be repeated. */
     struct kv_position read_from;
-    size_t reserved_bytes; /* This much counts against the client's memory limit (rpc_reserve). */
+    /* The bytes that this watcher counts against its client's memory limit (rpc_reserve). */
+    size_t reserved_bytes;
     /* Stores the two keys that cursor.lower and cursor.upper point to. */
     unsigned char bounds[];
 };
 TAILQ_HEAD(watchers, watcher);
 RB_HEAD(watcher_tree, watcher);
 
-/* The state of one Watch stream (rpc->state). */
+/* The state of one Watch stream.  `rpc->state` points to it. */
 struct watching {
     struct watcher_tree all;
     int64_t next_id;
     /* The error that a new watcher gets if the stream's credential is not valid. */
     struct rpc_error no_identity;
-    /* True while a request to create a watcher or for a progress response is being served.  The
-     * client's next request waits meanwhile. */
+    /* True while the stream handles a client's request to create a watcher or to report progress.
+     * The client's next request waits meanwhile. */
     bool busy;
     uint64_t sent_revision; /* The highest revision in the header of any response so far. */
     /* The client may ask for a progress response, which promises that all events up to a revision
@@ -108,14 +111,16 @@ struct watching {
     /* The number of watchers that have not yet sent all events up to `progress`. */
     size_t n_lagging;
     struct watchers stalled; /* The watchers that wait until the stream can send again. */
-    /* The watchers whose next event is after `progress`.  They wait until the progress response is
-     * sent. */
+    /* The watchers whose next event has a revision above `progress`.  They wait until the pending
+     * progress response has been sent. */
     struct watchers held;
     unsigned n_resumed;
-    /* The watcher that is sending a revision of several pages, or NULL.  No other watcher may send
-     * meanwhile. */
+    /* The watcher that is partway through sending a revision whose events span several pages, or
+     * NULL.  No other watcher may send until it has finished. */
     struct watcher *sender;
-    struct event_batch batch; /* The events of the response that is being measured or sent. */
+    /* The events of the response that is being sent, or whose size is being computed before it is
+     * sent. */
+    struct event_batch batch;
     /* A new watcher whose "created" response must wait until `sender` has finished, or NULL. */
     struct watcher *unconfirmed;
 };
@@ -181,7 +186,8 @@ struct piece {
     const struct kv_page *changes;
     size_t from; /* The byte offset in `changes` at which the events begin. */
     uint64_t n, bytes;
-    /* The message's other fields if this piece begins the message, and otherwise NULL. */
+    /* If these events begin a new message, this holds the message's fields other than the events.
+     * Otherwise it is NULL. */
     const Etcd__WatchResponse *head;
     bool ends_message;
 };
@@ -204,8 +210,9 @@ static uint64_t events_first_revision(const struct event_format *format,
     return next_event(format, changes, &(size_t){ 0 }, &change) ? change.item.revision : UINT64_MAX;
 }
 
-/* Adds events to `piece` until it reaches revision `end`, `bytes_max` or the end of the page.
- * Returns the byte offset in the page at which the next piece begins. */
+/* Extends `piece` with consecutive events from the page `piece->changes`.  Stops at revision `end`,
+ * at the size limit `bytes_max`, or at the end of the page.  Returns the byte offset in the page at
+ * which the next piece begins. */
 static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_max)
 {
     struct kv_change change;
@@ -220,8 +227,8 @@ static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_ma
     return to;
 }
 
-/* Adds the events of one page to batch->n and batch->bytes.  The page may have been read without
- * values. */
+/* Counts the events in one page of changes, and adds their number to `batch->n` and their size to
+ * `batch->bytes`.  This works even if the page was read without values. */
 static void events_measure(const struct event_format *format, const struct kv_page *changes,
                            struct event_batch *batch)
 {
@@ -274,9 +281,9 @@ static void send_piece(struct call *stream, struct piece piece, struct event_bat
         batch->message_size = 0;
 }
 
-/* Sends the events of one page, which events_measure has already added to `batch`.  Nothing else
- * may be sent on the stream until batch->n is 0.  The stream fails if the events no longer have the
- * measured size. */
+/* Sends the events in `changes`, which events_measure has already counted in `batch`.  Nothing else
+ * may be sent on the stream until batch->n is 0.  If the size of the events has changed since they
+ * were measured, the stream fails. */
 static void events_send(struct call *stream, const struct event_format *format,
                         const struct kv_page *changes, struct event_batch *batch)
 {
@@ -285,8 +292,9 @@ static void events_send(struct call *stream, const struct event_format *format,
         at = measure_piece(&piece, batch->end, format->fragments ? FRAGMENT_BYTES : UINT64_MAX);
         if (piece.n == 0)
             return;
-        /* A compaction since the measuring may have removed the events' previous values.  The
-         * message could then not have the size that was announced. */
+        /* The message's size was computed and announced earlier.  A compaction since then may have
+         * removed the events' previous values.  Fail if the events no longer add up to the
+         * announced size. */
         if (piece.n > batch->n || piece.bytes > batch->bytes ||
             (piece.n == batch->n && piece.bytes != batch->bytes)) {
             rpc_fail(stream, ETCD_VIEW_CHANGED);
@@ -298,8 +306,9 @@ static void events_send(struct call *stream, const struct event_format *format,
 
 /* ---- Advancing and ending a watcher */
 
-/* Records that the watcher has sent all events before revision `next`.  If a progress response was
- * waiting only for this watcher, wakes the stream to send that response. */
+/* Records that the watcher has sent all events before revision `next`.  A progress response must
+ * wait until all watchers of the stream have reached its revision.  If this watcher was the last,
+ * wakes the stream to send the response. */
 static void advance(struct watcher *watcher, uint64_t next)
 {
     struct watching *watching = watching_of(watcher);
@@ -321,8 +330,9 @@ static void move_to_list(struct watcher *watcher, struct watchers *list)
         TAILQ_INSERT_TAIL(list, watcher, link);
 }
 
-/* Records that a formerly stalled watcher has finished rereading its changes.  At most RESUMED_MAX
- * watchers reread at once, so the stream is woken to resume another. */
+/* A watcher drops changes while its client is too slow, and rereads them later.  This function
+ * records that the watcher has finished rereading.  At most RESUMED_MAX watchers may reread at
+ * once, so it wakes the stream to let the next watcher start. */
 static void end_resumption(struct watcher *watcher)
 {
     if (!watcher->resumed)
@@ -347,8 +357,9 @@ static void cancel(struct watcher *watcher, Etcd__WatchResponse response)
     response.canceled = true;
     response.watch_id = response.created ? NO_WATCHER : watcher->format.watch_id;
     uint64_t revision = rpc_revision(worker_node_status(watcher->call->worker));
-    /* If the watcher is cancelled because its events were compacted, the header has revision 0.  A
-     * client that resumed from the current revision would silently skip the lost events. */
+    /* If the watcher is cancelled because its events were compacted, put revision 0 in the header.
+     * Given the current revision, a client might resume from there and silently skip the lost
+     * events. */
     respond(watcher->stream, response.compact_revision != 0 ? 0 : revision, response);
     drop(watcher);
 }
@@ -361,8 +372,8 @@ static void fail(struct watcher *watcher, enum err err, bool is_new)
     Etcd__WatchResponse response = { .created = is_new };
     struct rpc_error no_identity = watching_of(watcher)->no_identity;
     /* If the stream was opened before this node knew that authentication is enabled, the client's
-     * token was never read.  The token may be valid, so close the stream, and let the client open a
-     * new one. */
+     * token was never read.  That token may well be valid, so do not report it as invalid.  Close
+     * the stream instead, so that the client opens a new one. */
     bool ignored_token = watcher->call->op.credential.kind == CREDENTIAL_UNCHECKED &&
                          no_identity.code == GRPC_UNAUTHENTICATED;
     char text[DENIAL_TEXT_MAX];
@@ -399,7 +410,8 @@ static void read_changes(struct watcher *watcher)
 {
     struct watching *watching = watching_of(watcher);
     struct call *call = watcher->call;
-    /* If the rest of the stream waits for this watcher, the read must not wait for new changes. */
+    /* The read must not wait for new changes if this watcher is holding up other watchers or a
+     * progress response. */
     watcher->cursor.no_wait = watcher->resumed || watching->sender == watcher ||
                               watcher->next_revision <= watching->progress;
     watcher->read_from = watcher->cursor.next;
@@ -437,8 +449,9 @@ static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, 
         move_to_list(watcher, &watching->held);
         return first;
     }
-    /* The page ends inside its first revision, so that revision is larger than a page.  Reread it
-     * without values to compute the message's size, and then send it page by page. */
+    /* The events of revision `first` do not fit into one page of results.  Reread that revision
+     * without values to compute the size of the response message, and then send the events page by
+     * page. */
     if (first == end) {
         begin_batch(watcher, first + 1);
         watching->sender = watcher;
@@ -479,8 +492,10 @@ static void end_sending(struct watcher *watcher)
     stream_wake(watcher->stream);
 }
 
-/* Adds a page of a large revision to the response's size.  After the last page, moves the cursor
- * back to read the revision again with its values.  Returns false if the watcher was cancelled. */
+/* A large revision is read twice: first to compute the size of the response, and then to send it.
+ * This function adds one page of changes to the size.  After the last page, it moves the cursor
+ * back for the second pass, which includes the values.  Returns false if the watcher was
+ * cancelled. */
 static bool on_page_measured(struct watcher *watcher, const struct kv_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
@@ -500,8 +515,8 @@ static bool on_page_measured(struct watcher *watcher, const struct kv_page *chan
     return true;
 }
 
-/* Sends a page of a large revision.  Returns false if the watcher must not read the next page yet;
- * on_ready continues it later. */
+/* Sends one page of the changes of a revision that spans several pages.  Returns false if the
+ * watcher must not read the next page yet.  on_ready then resumes the watcher later. */
 static bool on_page_to_send(struct watcher *watcher, const struct kv_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
@@ -527,7 +542,8 @@ static void on_read_failed(struct watcher *watcher, enum err err)
 {
     struct watching *watching = watching_of(watcher);
     bool is_refusal = err == ERR_COMPACTED || err == ERR_FORBIDDEN;
-    /* The watcher was still measuring its large revision, so no message is partly sent. */
+    /* A revision larger than a page is read twice: first without values to compute its size, then
+     * to send it.  If the first pass has failed, nothing is partly sent, so release the stream. */
     if (watching->sender == watcher && watcher->cursor.keys_only)
         end_sending(watcher);
     if (watching->sender == NULL || !is_refusal) {
@@ -537,8 +553,8 @@ static void on_read_failed(struct watcher *watcher, enum err err)
          * stream; the client gets the real error when it resumes the watch. */
         rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
     } else {
-        /* Another watcher's message is partly sent, so the cancel response must wait.  This watcher
-         * repeats its read later, and gets the same error then. */
+        /* Another watcher's message is partly sent, so this watcher's cancel response must wait.
+         * Rewind the cursor, so that the read is repeated later and fails with the same error. */
         watcher->cursor.next = watcher->read_from;
         end_resumption(watcher);
         move_to_list(watcher, &watching->stalled);
@@ -564,7 +580,8 @@ static void on_changes(struct call *call)
         on_read_failed(watcher, call->op.err);
         return;
     }
-    /* Take the page out of call->op, so that it is freed even if the watcher now has to wait. */
+    /* Move the page of changes out of call->op, so that this function can free the page even if the
+     * watcher has to wait before its next read. */
     struct kv_page changes = call->op.watch.changes;
     call->op.watch.changes = (struct kv_page){ 0 };
     bool reads_on;
@@ -596,7 +613,8 @@ static void on_first_read(struct call *call)
         fail(watcher, call->op.err, true);
         return;
     }
-    /* As in etcd, an automatic id is used up only by a watcher that is accepted. */
+    /* If the server chose the watch id, advance the counter only now that the watcher is accepted.
+     * As in etcd, a rejected watcher does not use up an id. */
     if (!watcher->has_own_id)
         watching->next_id++;
     postpone_notification(watcher);
@@ -632,16 +650,17 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     size_t size = sizeof(struct watcher) + lower.size + upper.size + 1;
     struct call *child = stream_child(call, size);
     struct watcher *watcher = child->ctx;
-    /* Make the node check the token's secret again.  After a change of the password, existing
-     * watchers continue, but the old token must not create new ones. */
+    /* Make the node verify the token's secret again.  After the user's password has changed,
+     * existing watchers continue, but a token from before the change must not create new
+     * watchers. */
     child->op.credential.is_confirmed = false;
     watcher->stream = call;
     watcher->call = child;
     watcher->reserved_bytes = size + sizeof *child;
     slice_copy(slice_copy(watcher->bounds, lower), upper);
     watcher->cursor.lower = slice_of(watcher->bounds, lower.size);
-    /* A single key is watched as the range [key, key + NUL).  The NUL is the zeroed last byte of
-     * `bounds`. */
+    /* To watch a single key, use a range whose exclusive end is the key followed by a NUL byte.
+     * The last byte of `bounds` is still zero, and serves as that NUL. */
     size_t upper_size = range.ranged ? upper.size : upper.size + 1;
     watcher->cursor.upper = slice_of(watcher->bounds + lower.size, upper_size);
     arena_clear(&arena);
@@ -701,12 +720,12 @@ static bool any_starts_after(struct watching *watching, uint64_t revision)
     return false;
 }
 
-/* Chooses the revision of a progress response, and starts waiting for the watchers that have not
- * reached it.
+/* Chooses the revision that a progress response will report, and starts waiting for the watchers
+ * that have not reached that revision.
  *
- * A client that reconnects resumes all its watchers after that revision, so a watcher with a later
- * start revision would then get events from before its start.  As in etcd, the request gets no
- * response in that case. */
+ * No response is sent if any watcher starts after that revision, as in etcd.  A client that
+ * reconnects resumes all its watchers from the reported revision, so that watcher would get events
+ * from before its start. */
 static void begin_progress(struct call *call)
 {
     struct watching *watching = call->rpc->state;
@@ -723,8 +742,9 @@ static void begin_progress(struct call *call)
     RB_FOREACH (watcher, watcher_tree, &watching->all) {
         if (watcher->next_revision > watching->progress)
             continue;
-        /* The watcher's read may be waiting for a change that never comes.  Cancelling the read
-         * makes the node return it, with the cursor at the latest revision. */
+        /* This watcher has not yet reached the revision for the progress response, and its read may
+         * be waiting for a change that never comes.  Cancel the read.  The node then completes it
+         * with the cursor at the latest revision. */
         watching->n_lagging++;
         atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }
@@ -810,8 +830,9 @@ static void refuse_all(struct call *call)
     for (request = stream_receive(call); request != NULL; request = stream_receive(call))
         if (request->create_request != NULL)
             refuse(call, denial_text(watching->no_identity, text));
-    /* Only a large first message reserves memory, and it stays allocated until the stream ends.  An
-     * unauthenticated client must not hold that memory, so the stream is closed. */
+    /* If the stream's first message was large, memory was reserved for it, and stays reserved until
+     * the stream ends.  An unauthenticated client must not hold that memory, so close the
+     * stream. */
     if (call->rpc->reserved > 0)
         rpc_fail(call, watching->no_identity);
 }

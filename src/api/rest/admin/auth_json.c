@@ -1,5 +1,5 @@
-/* auth_json.c - parses and validates the JSON bodies that create roles and tokens, and writes
- * both for responses and the audit log. */
+/* auth_json.c - parses and validates the JSON bodies that create roles and tokens.  It also formats
+ * roles and tokens as JSON, for responses and the audit log. */
 #include "auth_json.h"
 
 #include "../json_reader.h"

@@ -38,7 +38,8 @@ struct backup {
 /* ---- Sending the body */
 
 /* Ends the response, releases the snapshot and frees the call.  If the node is still reading a
- * chunk, only the response ends now, and send_chunk calls this function again for the rest. */
+ * chunk, this function only ends the response.  send_chunk then calls it again to finish the
+ * cleanup. */
 static void end_stream(struct call *call)
 {
     struct backup *backup = call->ctx;

@@ -2,7 +2,8 @@
  * system.
  *
  * The handler first waits until this node has applied all committed writes, as a linearizable read
- * does.  So the space that a compaction has freed just before the request is returned too. */
+ * does.  This way, the defragmentation also covers space freed by a compaction just before the
+ * request. */
 #include "defrag.h"
 
 #include "../../call.h"

@@ -45,8 +45,9 @@ static bool parse_id(struct slice text, raft_id *out)
     return text_read_id(text, out) && *out != 0;
 }
 
-/* Finds the member in the path /cluster/members/{member}, and stores its id in the call's
- * membership change.  The path must end with `action`, which is "/promote", "/replace" or "". */
+/* Finds the member that the path /cluster/members/{member} names, and stores the member's id in the
+ * membership change that `call` will submit.  The path must end with `action`, which is "/promote",
+ * "/replace" or "". */
 static bool path_member(struct call *call, const char *action, struct problem *problem)
 {
     struct slice name = call_path_rest(call);
@@ -61,9 +62,9 @@ static bool path_member(struct call *call, const char *action, struct problem *p
 
 /* ---- Membership changes */
 
-/* Sends the error of a failed membership change, with a hint that fits its cause.  If the change
- * would endanger the quorum because of an unhealthy voter, the hint says to remove that voter
- * first.  The leader always allows the removal of a lost member. */
+/* Sends the error of a failed membership change, with a hint that fits the cause.  If an unhealthy
+ * voter makes the change a risk to the quorum, the hint says to repair or remove that voter first.
+ * The hint can be followed, because the leader always allows a lost member to be removed. */
 static void fail_change(struct call *call)
 {
     const struct op *op = &call->op;
@@ -106,9 +107,9 @@ static void write_configuration(struct json *out, const char *name,
     json_close(out, ']');
 }
 
-/* Returns the id of the member that the change has added or affected.  If the request left the id
- * to the leader, finds the member in the new configuration `now`, by its incarnation (the random id
- * of its data directory) or by its address. */
+/* Returns the id of the member that the change has added or affected.  The request may have let the
+ * leader choose the id.  The function then finds the member in the new configuration `now`, by its
+ * incarnation (the random id of its data directory) or by its address. */
 static raft_id subject_of(const struct member_change *change, const struct configuration *now)
 {
     raft_id id = change->type == MEMBER_REPLACE ? change->new_id : change->id;
@@ -189,7 +190,8 @@ static bool read_body(struct call *call, struct cJSON **tree, struct json_value 
     if (body.size == 0)
         return true;
     *tree = json_parse(body, problem);
-    /* A joining node may run a later release that sends more members, so ignore unknown ones. */
+    /* A joining node may run a later release that sends additional JSON fields, so ignore unknown
+     * fields. */
     if (*tree != NULL && call->from_node)
         json_drop_unknown(*tree, body_specs, BODY_MEMBERS);
     return *tree != NULL && json_read_object(*tree, body_specs, BODY_MEMBERS, "", values, problem);
@@ -209,10 +211,11 @@ static bool read_address(const struct json_value *value, struct member_change *c
 
 enum { RECENT_CONTACT_MS = 1000 };
 
-/* Returns false, with the error in `problem`, if another member already has the name that a joining
- * node asks for.  There are two exceptions.  A node may take the name of the member that it
- * replaces, even if other members have that name too.  And a learner at the node's own address is
- * taken for an earlier attempt to join, which the leader handles. */
+/* Returns false, with the error in `problem`, if a joining node asks for a name that another member
+ * already has.  There are two exceptions:
+ *   - A node may take the name of the member that it replaces, even if others have that name too.
+ *   - A learner at the joining node's own address is ignored.  It is assumed to be left over from
+ *     the node's earlier attempt to join, and the leader deals with it. */
 static bool name_is_free(const struct node_cluster *cluster, struct slice name,
                          const struct member_change *change, struct problem *problem)
 {
@@ -222,7 +225,8 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     for (uint32_t i = 0; replaced != NULL && i < cluster->n; i++)
         if (members[i].replaces == replaced->id && members[i].id != change->new_id &&
             strcmp(members[i].raft_addr, change->raft_addr) != 0)
-            /* Another node is already replacing that member, and takes over its name. */
+            /* Another node is already replacing the member `replaced`, and will inherit the
+             * name. */
             replaced = NULL;
     if (replaced != NULL && slice_equal(name, slice_text(replaced->name)))
         return true;
@@ -232,9 +236,9 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
         bool is_earlier_attempt = !members[i].voter && has_same_address;
         if (!slice_equal(name, slice_text(members[i].name)) || is_in_change || is_earlier_attempt)
             continue;
-        /* If the member with this name is running at another address, do not suggest replacing it.
-         * A request from the member's own address comes from that member itself, after it has lost
-         * its disk. */
+        /* The name is taken.  If its owner is running at another address, do not suggest --replace.
+         * If the address is the same, the request comes from the owner itself, which has lost its
+         * disk and should replace its old membership. */
         if (members[i].silence_ms < RECENT_CONTACT_MS && !has_same_address)
             return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
                                "the name %s belongs to the member at %.100s, which is running",
@@ -247,9 +251,10 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     return true;
 }
 
-/* A node that has lost its disk asks to replace the member with its own name.  If it never
- * announced that name to the cluster, no member has the name.  In that case this function finds the
- * unnamed member at the node's address, stores its id in change->id, and returns true. */
+/* A node that has lost its disk rejoins by asking to replace the member that has the node's own
+ * name.  But no member has that name if the node never announced it to the cluster.  In that case
+ * this function looks for an unnamed member at the node's address.  If there is one, it stores the
+ * member's id in change->id and returns true. */
 static bool find_unnamed_self(const struct node_cluster *cluster, const struct json_value *values,
                               struct member_change *change)
 {
@@ -267,8 +272,9 @@ static bool find_unnamed_self(const struct node_cluster *cluster, const struct j
     return false;
 }
 
-/* Returns the id of the voter that a joining node was before it lost its data, or 0 if there is
- * none.  That voter has the same address, and either the same name or no name yet. */
+/* A joining node may be a former voter that has lost its data.  Returns the id of that voter, or 0
+ * if there is none.  A voter matches if it has the joining node's address, and either the same name
+ * or no name yet. */
 static raft_id find_former_self(const struct node_cluster *cluster, const struct json_value *name,
                                 const char *raft_addr, raft_id new_id)
 {
@@ -308,9 +314,10 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
                                            .joiner_addr = change->raft_addr };
     if (values[BODY_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
-        /* The member to replace is unknown.  The node may have replaced it long ago, lost its disk,
-         * and restarted with the old --replace flag.  If a member has the node's name, name_is_free
-         * overwrites the error with one that gives that member's id. */
+        /* The member to replace was not found.  The joining node may have replaced that member long
+         * ago, then lost its disk and restarted with the old --replace flag.  In that case a member
+         * already has the joining node's name, and name_is_free changes the error to one that gives
+         * this member's id. */
         if (values[BODY_NAME].present && problem->err == ERR_NO_MEMBER)
             name_is_free(cluster, values[BODY_NAME].text, change, problem);
         return false;
@@ -319,9 +326,9 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
            name_is_free(cluster, values[BODY_NAME].text, change, problem);
 }
 
-/* Returns false, with the error in `problem`, if the new member's program cannot work in this
- * cluster.  A joining node must state its versions.  An operator who adds a member may omit
- * them. */
+/* Returns false, with the error in `problem`, if the new member's software version is incompatible
+ * with this cluster.  A request from a joining node must state the node's versions.  A request from
+ * an operator may omit them. */
 static bool is_compatible(const struct call *call, const struct json_value *values,
                           struct problem *problem)
 {
@@ -340,9 +347,11 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
 }
 
 /* Returns false, with the error in `problem`, if a joining node's TLS certificate does not cover
- * the raft address that it asks for.  A request can also come from this node itself, which has
- * fetched it from the joining node and already checked that certificate.  Such a request needs a
- * certificate for this node's own address. */
+ * the raft address that it wants to join with.
+ *
+ * If a firewall blocks the joining node, this node fetches the request from it, checks its
+ * certificate, and sends the request to itself (src/server/bootstrap/question.h).  In that case,
+ * the certificate on this connection must cover this node's own address instead. */
 static bool certificate_matches(const struct call *call, const struct member_change *change,
                                 struct problem *problem)
 {

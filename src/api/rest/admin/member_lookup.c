@@ -1,8 +1,9 @@
 /* member_lookup.c - finds the member that a request names.
  *
- * Only ids are unique.  The first members of a cluster announce their names after the cluster has
- * formed, so machines that were cloned from one template can all have the same name.  A request
- * that could mean several members is refused, because a guess could remove the wrong one. */
+ * Member ids are unique, but names need not be.  A cluster's initial members announce their names
+ * only after the cluster has formed, so machines that were cloned from one template can all have
+ * the same name.  A request that could mean several members is refused, because a guess could
+ * remove the wrong member. */
 #include "member_lookup.h"
 
 #include "../../monitoring/node_info.h"
@@ -20,16 +21,17 @@ struct matches {
     const struct node_member *at[MEMBERS_MAX];
 };
 
-/* Returns true if `text` is the member's name or raft address.  An empty `text` matches nothing,
- * although a member that has never started has an empty name. */
+/* Returns true if `text` is the member's name or raft address.  A member that has never started has
+ * an empty name, but an empty `text` must not match it. */
 static bool matches_text(const struct node_member *member, struct slice text)
 {
     return text.size > 0 && (slice_equal(text, slice_text(member->name)) ||
                              slice_equal(text, slice_text(member->raft_addr)));
 }
 
-/* During a replacement, both the old member and its successor may be among the matches.  Returns
- * true if `member` is the one of such a pair that the query does not mean. */
+/* While one member replaces another, both may match the same query.  Returns true if `member`
+ * should be ignored in favour of its counterpart among `matches`.  The successor wins if
+ * `prefers_successor` is set, and otherwise the old member wins. */
 static bool is_other_side_of_replacement(const struct matches *matches,
                                          const struct node_member *member, bool prefers_successor)
 {
@@ -74,8 +76,8 @@ static bool refuse_ambiguous(const struct matches *matches, struct slice text,
                        COUNTED(matches->n, "member"), list);
 }
 
-/* If the text is both one member's id and another member's name, the id wins.  So every member can
- * always be named by its id. */
+/* If `query->text` is both one member's id and another member's name, the id wins.  This ensures
+ * that every member can be selected by its id. */
 bool member_lookup(const struct node_cluster *cluster, const struct member_query *query,
                    raft_id *out, struct problem *problem)
 {

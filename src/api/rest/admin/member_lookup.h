@@ -13,16 +13,17 @@ struct member_query {
     /* While a learner replaces a member, the two may share a name and an address.  The query then
      * means the learner if this flag is set, and otherwise the member that is being replaced. */
     bool prefers_successor;
-    /* The id and address of a joining node that names the member it replaces, and otherwise 0 and
-     * NULL.  The joining node itself never matches.  If several members have the name, the member
-     * at the joining node's address is chosen. */
+    /* If the query comes from a joining node that names the member it wants to replace, these are
+     * the joining node's id and address.  Otherwise they are 0 and NULL.  The joining node itself
+     * never matches the query.  If several members have the name, the member at `joiner_addr` is
+     * chosen. */
     raft_id joiner_id;
     const char *joiner_addr;
 };
 
 /* Stores the id of the member that `query` names in *out.  Fails with ERR_NO_MEMBER if no member
- * matches, and with ERR_BAD_REQUEST if several do.  Any well-formed id is accepted, because it may
- * be the id of a member that has left. */
+ * matches, and with ERR_BAD_REQUEST if several do.  A well-formed id is accepted even if no member
+ * has it, because it may belong to a member that has left. */
 bool member_lookup(const struct node_cluster *cluster, const struct member_query *query,
                    raft_id *out, struct problem *problem);
 

@@ -4,10 +4,10 @@
  * they cannot get out of date.  The rest comes from the file src/api/openapi.json, which is
  * compiled into the program.
  *
- * That file has an object "operations" in place of OpenAPI's "paths".  Each operation names its
- * "route" by label, the body that it "takes" (or "may_take"), and what it "returns".  A JSON body
- * is given by the name of its schema, and any other body by its media type.  A route without an
- * operation is left out of the document. */
+ * That file has an object "operations" in place of OpenAPI's "paths".  In each operation, "route"
+ * is the label of a route in the table, "takes" or "may_take" is the request body, and "returns" is
+ * the response.  A JSON body is given by the name of its schema, and any other body by its media
+ * type.  A route without an operation is left out of the document. */
 #include "openapi.h"
 
 #include "../../call.h"
@@ -116,8 +116,8 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
 {
     const cJSON *takes = cJSON_GetObjectItem(entry, "takes");
     const cJSON *body = takes != NULL ? takes : cJSON_GetObjectItem(entry, "may_take");
-    /* A route that serves several paths, such as .../promote and .../replace, has one entry for
-     * each, with an explicit "path". */
+    /* A route may serve several paths, such as .../promote and .../replace.  openapi.json then has
+     * one entry for each of them, which names its path in the member "path". */
     const char *variant = text_of(entry, "path");
     char method[WORD_MAX], path[WORD_MAX];
     int n = sscanf(route->label, "%127s %127[^?]", method, path);

@@ -1,7 +1,7 @@
 /* roles.c - the handlers of /auth/roles.  A role is a named set of permissions.
  *
- * The replicated state stores each role as the encoded command that set it.  So role_decode reads
- * both a stored role and the command of a PUT. */
+ * The replicated state stores each role in the same encoding as the command that sets it.  So
+ * role_decode can decode both a stored role and the command that a PUT has built. */
 #include "roles.h"
 
 #include "../../call.h"

@@ -9,7 +9,8 @@ void roles_get(struct call *call);
 void roles_put(struct call *call);
 void roles_delete(struct call *call);
 
-/* Sends the response after the write that deletes a role or a token has completed. */
+/* Sends the response to a request that deletes a role or a token.  It runs when the write has
+ * completed. */
 void auth_deleted(struct call *call);
 
 #endif

@@ -166,8 +166,9 @@ static void on_own_token_read(struct call *call)
                      &token, list);
 }
 
-/* A root token has full access, and so has every client while authentication is off.  Neither has a
- * stored token to look up, so the response describes a made-up token with the role root. */
+/* A root token has full access, and so does every client while authentication is off.  In both
+ * cases there is no stored token to look up, so the response describes a made-up token with the
+ * role "root". */
 void tokens_whoami(struct call *call)
 {
     bool is_root = call->op.credential.kind == CREDENTIAL_ROOT;
