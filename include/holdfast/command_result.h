@@ -88,8 +88,8 @@ bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *
 struct command_result {
     /* OK, or the reason why the command changed nothing.  result_err_valid in command_result.c
      * lists the errors that can be encoded.  ERR_NO_SPACE means that the command's data does not
-     * fit.  ERR_KEYS_FULL means that there is no room to store the result under the command's
-     * idempotency key. */
+     * fit.  ERR_IDEMPOTENCY_FULL means that there is no room to store the result under the
+     * command's idempotency key. */
     enum err err;
     /* If the write did not fit into the disk space that the members have allocated, this is the
      * minimum number of bytes that the write needs.  The leader can then ask for more space and

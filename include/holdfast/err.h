@@ -39,7 +39,7 @@ enum err {
     ERR_LOCK_HELD,  /* Another client holds the distributed lock that was requested. */
     ERR_KEY_REUSED, /* The request's idempotency key was already used for a different request. */
     /* The limit on stored idempotency keys is reached, so a write with a new key is refused. */
-    ERR_KEYS_FULL,
+    ERR_IDEMPOTENCY_FULL,
     /* The requested revision is no longer in the history, because it has been compacted. */
     ERR_COMPACTED,
     /* The next two errors occur during a rolling upgrade. */

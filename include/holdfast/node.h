@@ -66,7 +66,7 @@ struct node_config {
      * default. */
     uint32_t snapshot_chunk;
     /* The memory for changes that are not yet in the state's file (--write-buffer). */
-    uint64_t cache_bytes;
+    uint64_t write_buffer_bytes;
     /* When this node is the leader, it compacts old revisions so that about this many bytes of
      * history remain. */
     uint64_t history_bytes;
@@ -149,8 +149,8 @@ struct network_events node_network_events(struct node *node);
 void node_damaged(struct node *node, enum err err);
 
 /* Takes new values for the settings that may change while the node runs: degraded_after_ms,
- * linger_ms, flush_ms, log_keep, quota, snapshot_rate, cache_bytes, scrub_ms, leader_priority,
- * history_bytes and history_age_ms.  Ignores the other fields of `config`. */
+ * linger_ms, flush_ms, log_keep, quota, snapshot_rate, write_buffer_bytes, scrub_ms,
+ * leader_priority, history_bytes and history_age_ms.  Ignores the other fields of `config`. */
 void node_reconfigure(struct node *node, const struct node_config *config);
 
 /* Does one iteration's work: runs the timers, applies entries, and proposes the collected

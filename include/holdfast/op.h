@@ -136,8 +136,8 @@ struct write_op {
     uint64_t charge;
     bool is_admitted; /* True while the leader has reserved `charge` bytes for this write. */
     /* The error that the leader returns if it finds no disk space for the write.  It is normally
-     * ERR_NO_SPACE.  It is ERR_KEYS_FULL if the write itself would fit, but the result that must be
-     * stored under its idempotency key would not. */
+     * ERR_NO_SPACE.  It is ERR_IDEMPOTENCY_FULL if the write itself would fit, but the result that
+     * must be stored under its idempotency key would not. */
     enum err space_err;
     bool is_revert;
     /* The cost class with which the write will be proposed.  It begins as NOT_EXPENSIVE.  If

@@ -106,7 +106,7 @@ struct options {
     uint64_t history_bytes, history_age_ms;
     /* The memory for changes that are not yet in the state file (--write-buffer).  With 0, the size
      * is derived from the node's memory. */
-    uint64_t cache_bytes;
+    uint64_t write_buffer_bytes;
     uint64_t log_keep; /* How many old log entries are kept for followers that lag. */
     uint64_t quota;    /* The limit on the bytes of current keys and values.  0 means no limit. */
     /* The most snapshot bytes that the node sends per second.  0 means no limit. */

@@ -81,6 +81,6 @@ struct storage_options {
 /* Returns true if the calling thread's last storage error may be temporary: a lock was held, or a
  * disk was full, read-only or unreachable.  Only errors that came with a `message` are
  * considered. */
-bool storage_failure_may_pass(void);
+bool storage_failure_is_temporary(void);
 
 #endif

@@ -39,7 +39,7 @@ struct tls_files {
     bool required; /* True if each client must present a certificate. */
     /* True if the settings are for links between nodes.  They then apply to incoming and outgoing
      * connections, and each side presents a certificate. */
-    bool both;
+    bool is_peer_link;
     bool optional; /* True if plain connections are allowed, too. */
     enum tls_min_version min_version;
 };
@@ -78,7 +78,7 @@ bool tls_is_optional(const struct tls *tls);
  * EV_READ disabled, and reads with tls_read, which also performs the handshake. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
 /* Creates the client's side of a TLS connection.  `tls` must be set up for links between nodes,
- * with either tls_files.both or a cluster key.
+ * with either tls_files.is_peer_link or a cluster key.
  *
  * The other side's certificate must be valid for `host`, which is a name or an IP address.  If
  * `host` is NULL, the caller must check the certificate later with tls_matches_host.  `key` is the

@@ -234,7 +234,7 @@ static void record_overload(const struct op *op)
 {
     if (op->err == ERR_OVERLOADED && !op->cancelled)
         overload_record(OVERLOAD_QUEUES);
-    else if (op->err == ERR_KEYS_FULL)
+    else if (op->err == ERR_IDEMPOTENCY_FULL)
         overload_record(OVERLOAD_IDEMPOTENCY);
 }
 
@@ -589,7 +589,7 @@ const struct node_status *call_node(struct call *call)
     return is_valid ? &call->node : worker_node_status(call->worker);
 }
 
-bool call_needs_identity(const struct call *call)
+bool call_auth_is_enabled(const struct call *call)
 {
     const struct api *api = call->worker->api;
     return api->config.admission != NULL && (admission_requires_auth(api->config.admission) ||
@@ -600,5 +600,5 @@ bool call_may_omit_credential(const struct call *call)
 {
     const struct api *api = call->worker->api;
     return api->config.auth_is_optional ? !api->detached && !node_auth_enabled(api->node)
-                                        : !call_needs_identity(call);
+                                        : !call_auth_is_enabled(call);
 }

@@ -310,7 +310,7 @@ const struct node_status *call_node(struct call *call);
 const struct node_status *worker_node_status(struct worker *worker);
 /* Returns true if the node authenticates clients, because it runs with --auth or because
  * authentication was enabled through etcd's API. */
-bool call_needs_identity(const struct call *call);
+bool call_auth_is_enabled(const struct call *call);
 /* Returns true if a request without a credential has full access.  That is the case if
  * authentication is off, or if it comes only from --auth and the flag --optional makes it
  * optional. */

@@ -303,7 +303,7 @@ static const char *const hints[ERR_COUNT] = {
         "POST /leases creates a new one; GET /leases lists yours; a key with a ttl has "
         "a lease of its own, which only POST /touch?key=KEY&ttl=30s renews",
     [ERR_KEY_REUSED] = "use a new key for each request; reuse a key only to retry the same request",
-    [ERR_KEYS_FULL] =
+    [ERR_IDEMPOTENCY_FULL] =
         "acknowledge responses with Idempotency-Done, or shorten --idempotency-window",
     [ERR_NO_MEMBER] = "GET /cluster/members lists the members",
     [ERR_QUORUM_AT_RISK] = "holdfast member lists the voters and when each was last heard from",
@@ -522,7 +522,8 @@ static void fail_result(struct call *call)
     const struct kv_op *op = NULL;
     char where[WHERE_SIZE] = "";
 
-    bool is_idempotency_error = result->err == ERR_KEY_REUSED || result->err == ERR_KEYS_FULL;
+    bool is_idempotency_error =
+        result->err == ERR_KEY_REUSED || result->err == ERR_IDEMPOTENCY_FULL;
     bool is_decoded =
         command_decode(blob_slice(call->op.write.command), call->worker->ops, &command) == OK;
     if (is_decoded && !is_idempotency_error && result->failed_op < command.n &&
@@ -678,10 +679,10 @@ void call_fail_op(struct call *call)
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);
     }
-    /* ERR_KEYS_FULL has two causes.  In op->err, it means that the storage had no space to keep the
-     * response for retries.  fail_result reports the other cause, which is too many idempotency
-     * keys. */
-    if (op->err == ERR_KEYS_FULL)
+    /* ERR_IDEMPOTENCY_FULL has two causes.  In op->err, it means that the storage had no space to
+     * keep the response for retries.  fail_result reports the other cause, which is too many
+     * idempotency keys. */
+    if (op->err == ERR_IDEMPOTENCY_FULL)
         problem_set(&problem, op->err,
                     "send the request without its Idempotency-Key, unless an earlier copy may "
                     "have been applied; or acknowledge earlier responses with Idempotency-Done",
@@ -693,7 +694,7 @@ void call_fail_op(struct call *call)
             "there is no leader: this node waits for %s, which has writes that this node lacks",
             call->node.waits_for);
     if (op->err == ERR_NO_LEADER && call->parameters.consistency == CONSISTENCY_STALE &&
-        op->credential.kind != CREDENTIAL_ROOT && call_needs_identity(call))
+        op->credential.kind != CREDENTIAL_ROOT && call_auth_is_enabled(call))
         problem_set(&problem, op->err,
                     "use the root token; if there is none, restart this node with "
                     "--root-token-file=FILE",

@@ -96,7 +96,7 @@ static const struct route table[] = {
     ROUTE(READ_METHODS, "/leases/", true, "GET /leases/{lease}", OTHER,
           PARAMS_FORWARDED | PARAM_CURSOR, lease_get, KEYS),
     ROUTE(HTTP_POST, "/leases/", true, "POST /leases/{lease}/keepalive", WRITE, PARAMS_FORWARDED,
-          lease_post, KEYS),
+          lease_keepalive_post, KEYS),
     ROUTE(HTTP_DELETE, "/leases/", true, "DELETE /leases/{lease}", WRITE, PARAMS_WRITE,
           lease_delete, KEYS),
     ROUTE(READ_METHODS, "/locks/", true, "GET /locks/{lock}", OTHER, PARAMS_READ, lock_get, KEYS),
@@ -284,7 +284,7 @@ static const struct route *find_route(struct http_request *request, bool from_no
  *   - etcd's methods use POST, to which browsers always add Origin.
  *   - The monitoring routes show no stored data, so they may be reached under any host name.
  *   - The request requires a token, which a hostile page cannot supply. */
-static bool needs_origin(const struct call *call)
+static bool is_safe_without_origin(const struct call *call)
 {
     const struct route *route = call->route;
     bool is_monitoring =
@@ -310,7 +310,7 @@ static bool check_origin(struct call *call, struct problem *problem)
         .fetch_mode = http_request_header(call->http, "Sec-Fetch-Mode"),
         .forwarded_proto = http_request_header(call->http, "X-Forwarded-Proto"),
         .tls = call->is_secure,
-        .needs_origin = needs_origin(call),
+        .is_safe_without_origin = is_safe_without_origin(call),
         .reads = (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD)) != 0,
     };
     if (headers.origin != NULL && cross_origin_is_allowed(rules, headers.origin)) {

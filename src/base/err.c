@@ -41,8 +41,8 @@ static const struct {
     [ERR_LOCK_HELD] = { "locked", "another client holds the lock", 409, false },
     [ERR_KEY_REUSED] = { "idempotency_key_reused",
                          "this idempotency key was used for another request", 422, false },
-    [ERR_KEYS_FULL] = { "too_many_idempotency_keys", "no more idempotency keys can be stored", 429,
-                        true },
+    [ERR_IDEMPOTENCY_FULL] = { "too_many_idempotency_keys",
+                               "no more idempotency keys can be stored", 429, true },
     [ERR_COMPACTED] = { "compacted", "the history does not go back that far", 410, false },
     [ERR_NOT_FINALIZED] = { "not_finalized",
                             "this needs a higher cluster version: upgrade all members, then run "

@@ -214,7 +214,7 @@ static void (*const handlers[])(struct node *node, raft_id from, const struct fr
     [FRAME_CHANGE_REPLY] = change_on_reply,
     [FRAME_DIGEST] = digest_on_request,
     [FRAME_DIGEST_REPLY] = digest_on_reply,
-    [FRAME_ACKNOWLEDGED] = lost_on_acknowledged,
+    [FRAME_ACKNOWLEDGED] = lost_on_receipt,
     [FRAME_REPORT] = on_report,
     [FRAME_REPORT_REPLY] = probes_on_reply,
 };
@@ -234,7 +234,7 @@ static bool needs_data(const struct frame *frame)
 static bool is_ignored(const struct node *node, const struct frame *frame, bool is_from_witness)
 {
     bool involves_witness = node_is_witness(node) || is_from_witness;
-    return peers_fence_stops(node, frame) || (involves_witness && needs_data(frame));
+    return peers_is_frame_fenced(node, frame) || (involves_witness && needs_data(frame));
 }
 
 /* Passes each frame to its module. Returns false if a frame is damaged. */

@@ -41,7 +41,7 @@ struct mode_flags {
     /* True if a write to the log has been pending so long that `disk_stalled` is set, or soon will
      * be.  The node reports this to its peers as an early warning, so that no leader transfers the
      * leadership to it.  Set by health/latency.c. */
-    bool disk_hangs;
+    bool disk_stall_warning;
 
     /* True if the leader counts the acknowledgements of the witness (a voter without data) in place
      * of this node's.  This node may then lack committed entries.  Copied from the Raft core by

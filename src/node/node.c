@@ -275,7 +275,7 @@ static void dispatch(struct node *node, struct op *op)
 /* Continues a request that was waiting for this node to apply everything that was committed when
  * the request arrived.  Lease keepalives wait like this, and so do requests whose permissions must
  * be checked against the latest state. */
-static void on_admission(struct node *node, struct op *op)
+static void on_barrier_passed(struct node *node, struct op *op)
 {
     if (leases_confirmed(node, op))
         return;
@@ -305,7 +305,7 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
     if (access == ACCESS_GRANTED)
         dispatch(node, op);
     else if (access == ACCESS_LATER)
-        reads_submit_admission(node, op);
+        reads_submit_barrier(node, op);
     else if (access == ACCESS_RECHECK)
         reads_submit_auth_recheck(node, op);
     else
@@ -517,7 +517,7 @@ static void stop(struct node *node)
         node->timers->out_of_time = true;
         end_requests(node, UINT64_MAX);
         sender_refuse_waiting(node);
-    } else if (writes_are_proposed(node)) {
+    } else if (writes_none_await_proposal(node)) {
         leadership_yield(node, (struct yield){ .reason = YIELD_STOPPING });
     }
 }
@@ -532,7 +532,7 @@ void node_reconfigure(struct node *node, const struct node_config *config)
     node->config.quota = config->quota;
     node->config.leader_priority = config->leader_priority;
     node->config.snapshot_rate = config->snapshot_rate;
-    node->config.cache_bytes = config->cache_bytes;
+    node->config.write_buffer_bytes = config->write_buffer_bytes;
     node->config.history_bytes = config->history_bytes;
     node->config.history_age_ms = config->history_age_ms;
     node_wake(node);
@@ -955,7 +955,7 @@ enum err node_new(const struct node_config *config, const struct node_host *host
     node->peers = memory_new_array(PEERS_MAX, sizeof *node->peers);
     node->on_step = on_step;
     node->complete = status_complete;
-    node->on_admission = on_admission;
+    node->on_barrier_passed = on_barrier_passed;
     /* A late reply to a request from before a restart must not match a new request.  So the high 32
      * bits of the request ids are random, and never zero. */
     node->next_request = (node->config.seed | 1) << 32;

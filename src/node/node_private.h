@@ -93,7 +93,7 @@ struct node {
     /* While a witness (a voter without a log) stands in for a missing node, new entries have fewer
      * copies than usual.  This is the time at which that began, or 0 if all copies are being
      * made. */
-    uint64_t fewer_copies_ms;
+    uint64_t fewer_copies_since_ms;
 
     /* ---- what this node knows of the leader */
 
@@ -183,9 +183,9 @@ struct node {
     void (*on_step)(struct node *node, const struct raft_update *update, bool new_leader);
     /* Returns a finished request to its submitter.  Modules call it through node_complete. */
     void (*complete)(struct node *node, struct op *op);
-    /* Continues a request that was passed to reads_submit_admission.  By now this node has applied
+    /* Continues a request that was passed to reads_submit_barrier.  By now this node has applied
      * every entry that was committed when the request arrived. */
-    void (*on_admission)(struct node *node, struct op *op);
+    void (*on_barrier_passed)(struct node *node, struct op *op);
 
     /* ---- the private state of each module, which node.c frees */
 

@@ -109,7 +109,7 @@ void peers_expire(struct node *node, uint64_t now_ms)
  * majority, so it may exchange only status reports, which can end the fence.  In particular, a
  * fenced leader must fall silent, or its followers would conclude that their cluster still
  * works. */
-bool peers_fence_stops(const struct node *node, const struct frame *frame)
+bool peers_is_frame_fenced(const struct node *node, const struct frame *frame)
 {
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
 }
@@ -117,7 +117,7 @@ bool peers_fence_stops(const struct node *node, const struct frame *frame)
 void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
                 const struct frame *frame)
 {
-    if (peers_fence_stops(node, frame))
+    if (peers_is_frame_fenced(node, frame))
         return;
     node->network->ops->send(node->network, to, lane, urgent, frame_encode(frame));
 }

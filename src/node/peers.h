@@ -163,10 +163,10 @@ void peers_expire(struct node *node, uint64_t now_ms);
 /* Returns true if the frame must not be sent or accepted, because this node is fenced.  A node is
  * fenced when a recovered or restored cluster appears to have replaced the node's own cluster
  * (membership/split_guard.h).  Only status reports then pass. */
-bool peers_fence_stops(const struct node *node, const struct frame *frame);
+bool peers_is_frame_fenced(const struct node *node, const struct frame *frame);
 /* Encodes the frame, and queues it for the peer `to`.  `lane` selects the control or the bulk
  * connection.  An `urgent` frame is never delayed for batching.  The frame is dropped if
- * peers_fence_stops returns true for it. */
+ * peers_is_frame_fenced returns true for it. */
 void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
                 const struct frame *frame);
 /* Returns the state of the connections to and from a peer, or zeros if the peer is unknown. */

@@ -88,8 +88,8 @@ static void witness_status(const struct node *node, struct node_status *out)
     if (out->witness)
         out->leader_commit = out->free_bytes = 0;
     out->bypassed = node->modes.bypassed;
-    if (node->fewer_copies_ms != 0)
-        out->fewer_copies_ms = node_now(node) - node->fewer_copies_ms + 1;
+    if (node->fewer_copies_since_ms != 0)
+        out->fewer_copies_ms = node_now(node) - node->fewer_copies_since_ms + 1;
     if (node->leader != 0)
         return;
     for (uint32_t i = 0; i < node->n_peers && out->refused_by_mark == 0; i++)
@@ -120,7 +120,7 @@ void node_status(const struct node *node, struct node_status *out)
         .auth_enabled = node->auth_enabled,
         .has_identities = statemachine_has_identities(node->sm),
         .importing = statemachine_is_importing(node->sm),
-        .split = split_other_cluster(node) != NULL || survivors_raise_alarm(node),
+        .split = split_other_cluster(node) != NULL || survivors_alarm_is_due(node),
         .heartbeat_ms = node->config.heartbeat_ms,
         .wall_ms = node->host.wall_ms(node->host.arg),
         .clock_ms = statemachine_clock(node->sm),

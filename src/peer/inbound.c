@@ -418,7 +418,7 @@ static bool check_tls(struct stream *stream)
 /* Reads from a connection that this node opened because the peer asked for one.  If the peer is no
  * longer accepted, this node closes the connection, and resets its outgoing links to the peer as
  * well.  Otherwise the peer would at once use those links to ask for a new connection. */
-static void on_called_read(struct bufferevent *bev, void *arg)
+static void on_reverse_connection_read(struct bufferevent *bev, void *arg)
 {
     struct stream *stream = arg;
     if (check_tls(stream) && on_input(stream, bufferevent_get_input(bev)))
@@ -448,9 +448,10 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
     uint32_t ms = endpoint->config.response_timeout_ms;
     stream->bev = bev;
     stream->tls_generation = call->tls_generation;
-    bufferevent_setcb(bev, on_called_read, NULL, on_called_event, stream);
+    bufferevent_setcb(bev, on_reverse_connection_read, NULL, on_called_event, stream);
     bufferevent_set_timeouts(bev, &(struct timeval){ ms / 1000, ms % 1000 * 1000 }, NULL);
-    on_called_read(bev, stream); /* Handle any data that arrived together with the HTTP response. */
+    on_reverse_connection_read(
+        bev, stream); /* Handle any data that arrived together with the HTTP response. */
 }
 
 /* ---- Handling the HTTP request that opens a connection */

@@ -360,7 +360,7 @@ static bool read_answers(void *arg, struct evbuffer *in)
             link->outdated = true;
         } else if (type == ANSWER_PADDING && link->padded) {
             link->padded = false;
-            path_on_padding(&link->to->path);
+            path_on_padding_confirmed(&link->to->path);
         } else if (type == ANSWER_CHALLENGE) {
             challenge = claim_decode(content);
         } else if (is_call_request(type)) {

@@ -35,7 +35,7 @@ void path_on_stall(struct path *path, bool had_small_segments)
     path->blocked_since_ms = clock_monotonic_ms();
 }
 
-void path_on_padding(struct path *path)
+void path_on_padding_confirmed(struct path *path)
 {
     if (path->paddings_due > 0)
         path->paddings_due--;

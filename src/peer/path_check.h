@@ -50,7 +50,7 @@ struct path {
 void path_on_stall(struct path *path, bool had_small_segments);
 /* Records that the peer has confirmed a block of filler bytes (padding).  This test shows that
  * large messages reach the peer. */
-void path_on_padding(struct path *path);
+void path_on_padding_confirmed(struct path *path);
 /* Call when the control connection to the peer closes.  The peer may be down or have moved, and
  * then a stalled connection says nothing about packet sizes.  So this function resets any state
  * other than PATH_OK to PATH_SUSPECT, and cancels a running test request. */

@@ -37,7 +37,7 @@ static void leave_joint(const struct raft_members *joint, struct raft_members *n
 }
 
 /* Returns true if `a` has a voter that is not a voter in `b`. */
-static bool voters_differ(const struct raft_members *a, const struct raft_members *b)
+static bool has_voter_not_in(const struct raft_members *a, const struct raft_members *b)
 {
     for (uint32_t i = 0; i < a->n; i++) {
         uint32_t k = members_find(b, a->at[i].id);
@@ -194,7 +194,7 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
         return RAFT_INVALID;
     /* A change that affects only learners or the cluster version needs no joint configuration,
      * because the voters, and thus the majorities, stay the same. */
-    if (!voters_differ(&r->members, &new) && !voters_differ(&new, &r->members)) {
+    if (!has_voter_not_in(&r->members, &new) && !has_voter_not_in(&new, &r->members)) {
         struct raft_members joint = next;
         leave_joint(&joint, &next);
     }

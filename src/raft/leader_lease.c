@@ -25,7 +25,7 @@
 
 /* Returns nine tenths of `ms`, the time for which a follower has promised not to vote.  The leader
  * relies on only that much, because the follower's clock may run faster than its own. */
-static raft_msec without_margin(raft_msec ms)
+static raft_msec minus_drift_margin(raft_msec ms)
 {
     return ms * 9 / 10;
 }
@@ -72,8 +72,8 @@ void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply)
     raft_msec promised = reply->heartbeat_reply.promise_ms;
     p->timed_round = 0;
     p->followed_at = p->timed_sent_at;
-    if (promised > 0 && p->promised_until < p->timed_sent_at + without_margin(promised))
-        p->promised_until = p->timed_sent_at + without_margin(promised);
+    if (promised > 0 && p->promised_until < p->timed_sent_at + minus_drift_margin(promised))
+        p->promised_until = p->timed_sent_at + minus_drift_margin(promised);
 }
 
 /* Returns the time until which a majority has promised not to elect another leader, or 0 if this

@@ -212,7 +212,7 @@ static bool check_together(struct options *out, char *why)
     if (out->state_map_bytes > 0 && out->quota > out->state_map_bytes)
         return reject(why, "a quota above state-map-size is never reached: make it smaller, or the "
                            "map larger");
-    if (out->memory_bytes > 0 && out->cache_bytes > out->memory_bytes)
+    if (out->memory_bytes > 0 && out->write_buffer_bytes > out->memory_bytes)
         return reject(why,
                       "write-buffer is above memory, of which it is a part: make it smaller, or "
                       "leave it out");

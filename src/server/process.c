@@ -111,7 +111,7 @@ static int postpone_start(const char *sentence)
  * whether the data is damaged, or a retry may succeed, or neither. */
 static int refuse_start_for(enum err err, const char *sentence)
 {
-    if (err != ERR_CORRUPT && storage_failure_may_pass())
+    if (err != ERR_CORRUPT && storage_failure_is_temporary())
         return postpone_start(sentence);
     int status = refuse_start(sentence);
     return err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : status;
@@ -730,9 +730,9 @@ static void run(struct process *process)
              server_has_joined(identity) ? strchr(identity->members, ' ') + 1 : identity->members);
     log_info("resources",
              "memory=%" PRIu64 " write_buffer=%" PRIu64 " max_connections=%u http_threads=%" PRIu64,
-             process->memory_bytes, process->config.cache_bytes, process->descriptors.clients,
-             process->options.http_threads);
-    if (process->config.cache_bytes > process->memory_bytes)
+             process->memory_bytes, process->config.write_buffer_bytes,
+             process->descriptors.clients, process->options.http_threads);
+    if (process->config.write_buffer_bytes > process->memory_bytes)
         log_warn("--write-buffer is above the available memory: the node may be killed under load",
                  "advice=\"make it smaller, or leave it out\"");
     struct node_stats stats;

@@ -215,8 +215,8 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth)
     return check_charge_limit(sm, growth.charge, delete_overdraft(sm) + CLAIM_OVERDRAFT_BYTES);
 }
 
-/* Returns ERR_KEYS_FULL if the entry has an idempotency key, and there is no space to store its
- * result of `size` bytes.  The client libraries then resend the command without the idempotency
+/* Returns ERR_IDEMPOTENCY_FULL if the entry has an idempotency key, and there is no space to store
+ * its result of `size` bytes.  The client libraries then resend the command without the idempotency
  * key.  So a delete still works when stored results have used up the space. */
 static enum err check_result(struct statemachine *sm, size_t size, uint64_t overdraft)
 {
@@ -224,7 +224,7 @@ static enum err check_result(struct statemachine *sm, size_t size, uint64_t over
         idempotency_stored_bytes(sm) + size <= RESULTS_ALWAYS_STORED_BYTES)
         return OK;
     uint64_t charge = result_charge(size);
-    return check_charge_limit(sm, charge, overdraft) == OK ? OK : ERR_KEYS_FULL;
+    return check_charge_limit(sm, charge, overdraft) == OK ? OK : ERR_IDEMPOTENCY_FULL;
 }
 
 /* This check runs before the command, and assumes that the command will change keys.  The stored
@@ -261,7 +261,7 @@ void charges_end(struct statemachine *sm, const struct command *command, bool ch
     if (result->err == OK && command->type != COMMAND_PROGRAM) {
         sm->mvcc.charged += rows_charge(command);
     } else if (!changed_keys && check_result_without_changes(sm, result) != OK) {
-        result->err = ERR_KEYS_FULL;
+        result->err = ERR_IDEMPOTENCY_FULL;
         result->n = 0;
     }
 }

@@ -4,8 +4,8 @@
  * limit*, which the leader sets, caps the total of all charges.  The quota caps the size of the
  * current keys and values.
  *
- * Each check returns OK or ERR_NO_SPACE.  It returns ERR_KEYS_FULL instead if the write itself
- * fits, but there is no space to store its result under its idempotency key. */
+ * Each check returns OK or ERR_NO_SPACE.  It returns ERR_IDEMPOTENCY_FULL instead if the write
+ * itself fits, but there is no space to store its result under its idempotency key. */
 #ifndef STATEMACHINE_CHARGES_H
 #define STATEMACHINE_CHARGES_H
 
@@ -34,7 +34,7 @@ enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t valu
 /* Must be called after each command.  Accounts for the disk space of the rows other than keys that
  * the command has written, such as leases and roles.  If the command has changed nothing, and there
  * is no space to store its result under its idempotency key, replaces the result by
- * ERR_KEYS_FULL. */
+ * ERR_IDEMPOTENCY_FULL. */
 void charges_end(struct statemachine *sm, const struct command *command, bool changed_keys,
                  struct command_result *result);
 struct charges charges_now(const struct statemachine *sm);

@@ -242,7 +242,7 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
     }
     if (!budget_allows(&all->keys, CLIENT_IDENTITY | command->as, 1) ||
         !budget_allows(&all->bytes, CLIENT_IDENTITY | command->as, 1))
-        result->err = ERR_KEYS_FULL;
+        result->err = ERR_IDEMPOTENCY_FULL;
     return result->err != OK;
 }
 
@@ -285,7 +285,7 @@ static int expired_limit(const struct record *entry)
 
 bool idempotency_stores(enum err err)
 {
-    return err != ERR_UNAUTHENTICATED && err != ERR_KEY_REUSED && err != ERR_KEYS_FULL &&
+    return err != ERR_UNAUTHENTICATED && err != ERR_KEY_REUSED && err != ERR_IDEMPOTENCY_FULL &&
            err != ERR_IMPORTING && err != ERR_NO_SPACE && err != ERR_OVERLOADED;
 }
 

@@ -11,7 +11,7 @@
 /* This row of the log's `meta` table exists only after a restore or a recovery, and says which of
  * the two happened.  If the row exists, the cluster id cannot be derived from the list of the
  * initial members. */
-#define META_ORIGIN "origin"
+#define META_CREATED_BY "origin"
 /* After a recovery, the row `origin` reads "recovered at <index> from cluster <id>". */
 #define META_RECOVERED_AT "recovered at "
 #define META_RECOVERED_FROM " from cluster "

@@ -114,10 +114,10 @@ static bool load_ca(SSL_CTX *context, const struct tls_files *files, bool server
     }
     /* Between nodes, require a server certificate from both sides.  Otherwise the holder of a
      * client certificate from the same CA could join the cluster. */
-    if (files->both && SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) != 1)
+    if (files->is_peer_link && SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) != 1)
         return tls_reject(why, "cannot use the CA's certificate", files->ca);
     int mode = SSL_VERIFY_PEER;
-    if (files->required || files->both)
+    if (files->required || files->is_peer_link)
         mode |= SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
     SSL_CTX_set_verify(context, mode, on_verified);
     return true;

@@ -23,7 +23,7 @@ bool tls_reject(char *why, const char *begin, const char *path)
  * nodes. */
 static bool is_for_clients(const struct tls_files *files)
 {
-    return !files->both && !path_is_set(files->cluster_key);
+    return !files->is_peer_link && !path_is_set(files->cluster_key);
 }
 
 /* Chooses the application protocol (ALPN), and prefers HTTP/2 to HTTP/1.1.  A proxy that offers

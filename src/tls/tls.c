@@ -45,11 +45,11 @@ static SSL_CTX *make_context(const struct tls_files *files, bool server, char *w
 
 static bool read_files(struct tls *tls, char *why)
 {
-    bool both = tls->files.both || path_is_set(tls->files.cluster_key);
+    bool needs_client_context = tls->files.is_peer_link || path_is_set(tls->files.cluster_key);
     SSL_CTX *server = make_context(&tls->files, true, why), *client = NULL;
-    if (server != NULL && both)
+    if (server != NULL && needs_client_context)
         client = make_context(&tls->files, false, why);
-    if (server == NULL || (both && client == NULL)) {
+    if (server == NULL || (needs_client_context && client == NULL)) {
         SSL_CTX_free(server);
         return false;
     }
@@ -94,7 +94,8 @@ static bool check_files(const struct tls_files *files, char *why)
         return true;
     if (!path_is_set(files->certificate) || !path_is_set(files->key))
         return reject(why, "a certificate and its key must be given together");
-    if (!path_is_set(files->ca) && (files->both || files->required || path_is_set(files->crl)))
+    if (!path_is_set(files->ca) &&
+        (files->is_peer_link || files->required || path_is_set(files->crl)))
         return reject(why, "cannot verify peer certificates without a CA certificate");
     return true;
 }
@@ -111,7 +112,7 @@ struct tls *tls_new(const struct tls_files *files, char *why)
                                      .crl = copy_path(files->crl),
                                      .cluster_key = copy_path(files->cluster_key),
                                      .required = files->required,
-                                     .both = files->both,
+                                     .is_peer_link = files->is_peer_link,
                                      .optional = files->optional,
                                      .min_version = files->min_version };
     if (tls_reload(tls, true, why) == TLS_RELOADED)

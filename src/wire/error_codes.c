@@ -41,7 +41,7 @@ static const struct {
     { ERR_COMPACTED, 31 },
     { ERR_LOCK_HELD, 32 },
     { ERR_KEY_REUSED, 33 },
-    { ERR_KEYS_FULL, 34 },
+    { ERR_IDEMPOTENCY_FULL, 34 },
     { ERR_IMPORTING, 35 },
     { ERR_WITNESS, 36 },
     { ERR_NOT_FINALIZED, 37 },

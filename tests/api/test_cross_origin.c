@@ -40,8 +40,9 @@ TEST(dns_rebinding_is_refused)
 TEST(the_host_is_checked_only_where_rebinding_is_possible)
 {
     const char *evil = "evil.org:8001", *page = "http://evil.org:8001";
-    ck_assert(may((struct browser_headers){ .host = evil, .needs_origin = true }));
-    ck_assert(!may((struct browser_headers){ .host = evil, .needs_origin = true, .origin = page }));
+    ck_assert(may((struct browser_headers){ .host = evil, .is_safe_without_origin = true }));
+    ck_assert(!may(
+        (struct browser_headers){ .host = evil, .is_safe_without_origin = true, .origin = page }));
     ck_assert(may((struct browser_headers){ .host = evil, .tls = true }));
     ck_assert(
         may((struct browser_headers){ .host = evil, .tls = true, .forwarded_proto = "https" }));

@@ -348,7 +348,8 @@ static void start(struct cluster *cluster, uint32_t i)
         .log_keep_bytes = UINT64_MAX,
         .snapshot_chunk = cluster->options.snapshot_chunk,
         .snapshot_rate = cluster->options.snapshot_rate,
-        .cache_bytes = cluster->options.cache_bytes > 0 ? cluster->options.cache_bytes : 8 << 20,
+        .write_buffer_bytes =
+            cluster->options.write_buffer_bytes > 0 ? cluster->options.write_buffer_bytes : 8 << 20,
         .history_bytes =
             cluster->options.history_bytes > 0 ? cluster->options.history_bytes : 256 << 20,
         .history_age_ms = cluster->options.history_age_ms,

@@ -31,7 +31,7 @@ struct cluster_options {
     uint64_t snapshot_rate;            /* bytes a second; 0: unlimited */
     uint64_t history_bytes;            /* 0: plenty */
     uint64_t history_age_ms;           /* 0: any age */
-    uint64_t cache_bytes;              /* 0: 8 MiB */
+    uint64_t write_buffer_bytes;       /* 0: 8 MiB */
     uint64_t log_map_bytes;            /* 0: the default */
     uint64_t state_map_bytes;          /* 0: plenty */
 

@@ -17,7 +17,7 @@ struct cluster_options one_node_options(void)
 {
     return (struct cluster_options){ .n = 1,
                                      .seed = 1,
-                                     .cache_bytes = 64 * 1024 * 1024,
+                                     .write_buffer_bytes = 64 * 1024 * 1024,
                                      .start_ms = clock_monotonic_ms(),
                                      .start_wall_ms = clock_wall_ms(),
                                      .has_instant_disks = true,

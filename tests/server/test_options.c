@@ -279,12 +279,12 @@ TEST(a_former_name_is_accepted_everywhere)
     with_config("cache-size = 9MiB\n");
     snprintf(flag, sizeof flag, "--config=%s", config_path);
     ck_assert_msg(load(flag, NULL), "%s", why);
-    ck_assert_uint_eq(options.cache_bytes, 9 << 20);
+    ck_assert_uint_eq(options.write_buffer_bytes, 9 << 20);
     setenv("HOLDFAST_CACHE_SIZE", "10MiB", 1);
     ck_assert_msg(load(flag, NULL), "%s", why);
-    ck_assert_uint_eq(options.cache_bytes, 10 << 20);
+    ck_assert_uint_eq(options.write_buffer_bytes, 10 << 20);
     ck_assert_msg(load(flag, "--cache-size=11MiB", NULL), "%s", why);
-    ck_assert_uint_eq(options.cache_bytes, 11 << 20);
+    ck_assert_uint_eq(options.write_buffer_bytes, 11 << 20);
     unsetenv("HOLDFAST_CACHE_SIZE");
 }
 

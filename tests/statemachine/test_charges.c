@@ -242,10 +242,10 @@ static void expect_overdraft(struct blob *command /* takes */, int64_t overdraft
 {
     leave_room(-overdraft);
     uint64_t before = charged(), revision = statemachine_revision(m.sm);
-    expect(blob_ref(command), ERR_KEYS_FULL);
+    expect(blob_ref(command), ERR_IDEMPOTENCY_FULL);
     int64_t needed = (int64_t)m.result.needed_bytes;
     leave_room(needed - overdraft - 1);
-    expect(blob_ref(command), ERR_KEYS_FULL);
+    expect(blob_ref(command), ERR_IDEMPOTENCY_FULL);
     ck_assert_uint_eq(statemachine_revision(m.sm), revision);
     leave_room(needed - overdraft);
     expect(blob_ref(command), err);
@@ -294,7 +294,7 @@ TEST(a_few_results_are_stored_at_any_charge_limit)
     ck_assert_int_eq(store_result("first", RESULTS_ALWAYS_STORED - 2000)->err, OK);
     machine_flush(&m);
     machine_crash(&m, 0);
-    ck_assert_int_eq(store_result("second", 2000)->err, ERR_KEYS_FULL);
+    ck_assert_int_eq(store_result("second", 2000)->err, ERR_IDEMPOTENCY_FULL);
     ck_assert_int_eq(store_result("second", 1000)->err, OK);
     machine_fini(&m);
 }

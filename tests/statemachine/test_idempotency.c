@@ -136,7 +136,7 @@ static void fill(size_t size, uint64_t expected)
     ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), expected);
     ck_assert(machine_apply(&m, keyed("0", "", HOUR_MS, op_get("large")))->replayed);
     ck_assert_uint_eq(item_in(&m.result.results[0]).value.size, size);
-    ck_assert_int_eq(apply_keyed(&m, "new", "1")->err, ERR_KEYS_FULL);
+    ck_assert_int_eq(apply_keyed(&m, "new", "1")->err, ERR_IDEMPOTENCY_FULL);
     ck_assert_ptr_null(value_of(&m, "a"));
     ck_assert(apply_keyed(&m, "new", "")->err == OK && !m.result.replayed);
     machine_fini(&m);

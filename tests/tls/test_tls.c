@@ -186,7 +186,7 @@ static struct tls_files identity(const char *name, const char *ca)
     snprintf(certificate, sizeof certificate, "%s.crt", name);
     snprintf(key, sizeof key, "%s.key", name);
     return (struct tls_files){
-        .certificate = path(certificate), .key = path(key), .ca = path(ca), .both = true
+        .certificate = path(certificate), .key = path(key), .ca = path(ca), .is_peer_link = true
     };
 }
 
@@ -239,7 +239,7 @@ TEST(clients_refuse_a_server_with_another_name_or_ca)
     certificate_make(dir, "elsewhere", "ca", "127.0.0.9", 50);
     certificate_make(dir, "other", "other", NULL, 100);
     struct tls_files files = identity("elsewhere", "ca.crt");
-    files.both = false;
+    files.is_peer_link = false;
     open_server(&files);
     struct tls_files alice = identity("alice", "ca.crt"), wary = identity("alice", "other.crt");
     check_response(&alice, "");
@@ -283,7 +283,7 @@ static void check_revoked_intermediate(bool peers)
     certificate_revoke(dir, "nobody", "ca");
     struct tls_files files = identity("node", "ca.crt");
     files.crl = path("ca.crl");
-    files.both = peers;
+    files.is_peer_link = peers;
     open_server(&files);
     struct tls_files bob = identity("bob", "ca.crt"), thief = identity("thief", "ca.crt");
     struct client open;

@@ -359,11 +359,14 @@ TEST(of_two_clusters_the_established_or_recovered_one_is_diagnosed)
     lone = cluster;
     strcpy(lone.id, "lone");
     lone.n_members = 1;
-    ck_assert(doctor_prefers(&cluster, &lone) && !doctor_prefers(&lone, &cluster));
+    ck_assert(doctor_is_better_cluster(&cluster, &lone) &&
+              !doctor_is_better_cluster(&lone, &cluster));
     cluster.from_leader = false; /* the lone one has a leader: itself */
-    ck_assert(doctor_prefers(&cluster, &lone) && !doctor_prefers(&lone, &cluster));
+    ck_assert(doctor_is_better_cluster(&cluster, &lone) &&
+              !doctor_is_better_cluster(&lone, &cluster));
     cluster.nodes[0].lineage.founded_ms = lone.nodes[0].lineage.founded_ms = 1;
-    ck_assert(!doctor_prefers(&cluster, &lone) && doctor_prefers(&lone, &cluster));
+    ck_assert(!doctor_is_better_cluster(&cluster, &lone) &&
+              doctor_is_better_cluster(&lone, &cluster));
 }
 
 static void set_bootstrapping(void)
@@ -393,10 +396,10 @@ TEST(an_unfinished_restore_is_explained_from_both_sides)
     restored = cluster;
     strcpy(restored.id, "restored");
     restored.from_leader = false;
-    ck_assert(doctor_prefers(&cluster, &restored));
+    ck_assert(doctor_is_better_cluster(&cluster, &restored));
     doctor_diagnose(&report, &cluster);
     cluster.from_leader = false;
-    ck_assert(doctor_prefers(&restored, &cluster));
+    ck_assert(doctor_is_better_cluster(&restored, &cluster));
     for (int i = 1; i < 3; i++) {
         strcpy(restored.nodes[0].waiting_for[restored.nodes[0].n_waiting_for++],
                cluster.members[i].raft_addr);
@@ -440,7 +443,8 @@ TEST(a_backup_must_be_restored_on_every_node)
                  (unsigned long long)cluster_id_of(ids, 3));
     other = cluster;
     strcpy(other.id, cluster.nodes[1].cluster);
-    ck_assert(doctor_prefers(&cluster, &other) && !doctor_prefers(&other, &cluster));
+    ck_assert(doctor_is_better_cluster(&cluster, &other) &&
+              !doctor_is_better_cluster(&other, &cluster));
     expect(3, 0,
            "problem  n3: the node at h:8003 belongs to another cluster; "
            "stop it, move its data directory away, and restore the same backup there too");

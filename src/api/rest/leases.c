@@ -177,7 +177,7 @@ static void on_granted(struct call *call)
         reply_ttl(call, 201, id, command.lease.ttl_ms);
 }
 
-void lease_post(struct call *call)
+void lease_keepalive_post(struct call *call)
 {
     uint64_t id;
     if (read_id(call, "/keepalive", &id))

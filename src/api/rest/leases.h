@@ -9,7 +9,7 @@ void lease_list(struct call *call);
 void lease_get(struct call *call);
 void lease_grant(struct call *call);
 /* Handles POST /leases/{lease}/keepalive, which renews the lease. */
-void lease_post(struct call *call);
+void lease_keepalive_post(struct call *call);
 void lease_delete(struct call *call);
 
 #endif

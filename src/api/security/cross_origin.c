@@ -73,7 +73,7 @@ static bool may_be_rebound(const struct browser_headers *headers)
      * protocol. */
     const char *proto = headers->forwarded_proto;
     bool tls = headers->tls && (proto == NULL || strcasecmp(proto, "https") == 0);
-    return !tls && (headers->origin != NULL || !headers->needs_origin);
+    return !tls && (headers->origin != NULL || !headers->is_safe_without_origin);
 }
 
 bool cross_origin_is_own(const char *origin, const char *host)

@@ -26,7 +26,7 @@ struct browser_headers {
     /* True if the Host header needs checking only when the request has an Origin header.  That
      * applies to etcd's methods, because they use POST, to which browsers always add Origin.  It
      * also applies to routes that reveal no secrets, and to routes that require a token. */
-    bool needs_origin;
+    bool is_safe_without_origin;
 };
 
 /* Returns false if the request comes from a web page whose origin is not allowed.  Also returns

@@ -278,14 +278,14 @@ static bool identify(struct call *call, struct problem *problem)
     char why[WHY_MAX];
     if (call->route != NULL && is_public_route(call)) {
         call->op.credential.kind =
-            call_needs_identity(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
+            call_auth_is_enabled(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
         return true;
     }
     call->refused = refused;
     /* Ask the node to check the identity even while authentication is off, because authentication
      * may be enabled during a long call. */
     call->op.need.identity = true;
-    if (!call_needs_identity(call))
+    if (!call_auth_is_enabled(call))
         return true;
     if (!read_credential(call, why))
         return refuse_credential(call, why, problem);

@@ -215,7 +215,7 @@ static void check_disk(struct node *node, uint64_t now_ms)
     else if (!stalled && node->modes.disk_stalled)
         log_info("the disk is responding again", "");
     node->modes.disk_stalled = stalled;
-    node->modes.disk_hangs = stalled || oldest.age_ms >= WRITE_MAX_MS;
+    node->modes.disk_stall_warning = stalled || oldest.age_ms >= WRITE_MAX_MS;
 }
 
 void latency_run(struct node *node)

@@ -8,8 +8,9 @@
 void latency_start(struct node *node);
 
 /* Passes the latest latency measurements to the Raft core.  Also updates
- * `node->request_timeout_ms`, and the flags `disk_stalled` and `disk_hangs` in `node->modes`.  Call
- * in each iteration of the event loop, before the core's timers are checked. */
+ * `node->request_timeout_ms`, and the flags `disk_stalled` and `disk_stall_warning` in
+ * `node->modes`.  Call in each iteration of the event loop, before the core's timers are checked.
+ */
 void latency_run(struct node *node);
 
 /* Returns the duration within which a majority of the voters completed their latest log writes. */

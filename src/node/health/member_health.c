@@ -19,7 +19,7 @@ enum health health_own(const struct node *node)
     const struct space_sample *space = space_last_sample(node);
     if (node->modes.stateless)
         return HEALTH_DAMAGED;
-    if (node->modes.disk_hangs)
+    if (node->modes.disk_stall_warning)
         return HEALTH_HUNG;
     if (node_is_out_of_space(node))
         return HEALTH_NO_SPACE;
@@ -67,7 +67,7 @@ enum health health_of(const struct node *node, raft_id id)
         return reported;
     if (!is_recent(node, peer, progress.last_contact))
         return HEALTH_DOWN;
-    bool is_bypassed = node->fewer_copies_ms != 0 && progress.voter && !peer->witness &&
+    bool is_bypassed = node->fewer_copies_since_ms != 0 && progress.voter && !peer->witness &&
                        progress.match < node->commit;
     bool has_timely_rounds = peer->health.term == node->term && peer->health.keeps_up;
     bool is_close_behind = has_timely_rounds && !progress.snapshot && !is_bypassed;

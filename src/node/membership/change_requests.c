@@ -173,7 +173,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
     bool is_transient = (err == ERR_QUORUM_AT_RISK && !removes_last_voter) ||
                         (err == ERR_MEMBER_EXISTS && plan_has_learner_at(node, change->raft_addr));
     if (is_transient && !is_wait_over) {
-        plan_request_proof(node, op->change.index);
+        plan_append_noop(node, op->change.index);
         return;
     }
     if (err != OK) {

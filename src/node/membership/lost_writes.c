@@ -192,7 +192,7 @@ static void keep_receipt(struct peer *peer, const struct frame *frame)
     peer->receipt.proof = frame->proof;
 }
 
-void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame)
+void lost_on_receipt(struct node *node, raft_id from, const struct frame *frame)
 {
     raft_term term = frame->acknowledged.term;
     raft_index last = receipt_bound(node, term);

@@ -29,7 +29,7 @@ void lost_saved(struct node *node, const struct log_job *job);
 /* Handles a receipt (a follower's signed acknowledgement of log entries) sent by the node `from`.
  * On the leader, stores the receipt.  On a follower, the receipt is one that the follower signed
  * earlier, so this checks that the log still has the acknowledged entries. */
-void lost_on_acknowledged(struct node *node, raft_id from, const struct frame *frame);
+void lost_on_receipt(struct node *node, raft_id from, const struct frame *frame);
 /* Call when the Raft core reports that a leader's log conflicts with entries that are committed on
  * this node. */
 void lost_on_contradiction(struct node *node, const struct raft_update *update);

@@ -84,7 +84,7 @@ static enum err check_majority(const struct node *node, struct plan *plan,
 /* A member may answer heartbeats although its disk does not work.  To test the disks, the leader
  * appends a no-op entry, which every member must acknowledge from its disk, even a witness.  Only
  * one no-op is in flight at a time. */
-void plan_request_proof(struct node *node, raft_index proof)
+void plan_append_noop(struct node *node, raft_index proof)
 {
     static const enum raft_kind noop = RAFT_NOOP;
     raft_index last = raft_last_noop(node->raft);
@@ -102,13 +102,13 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proo
     enum health worst = health_of_majority(node, &current->members);
     if (worst < HEALTH_DEFRAGMENTING)
         worst = HEALTH_DEFRAGMENTING;
-    /* First check only the health of the new voters, before plan_request_proof appends a test entry
+    /* First check only the health of the new voters, before plan_append_noop appends a test entry
      * for them to store.  Otherwise a promotion that cannot succeed would append an entry on every
      * attempt. */
     enum err err = check_majority(node, plan, &plan->to, worst, 0);
     if (err != OK)
         return err;
-    plan_request_proof(node, proof);
+    plan_append_noop(node, proof);
     err = check_majority(node, plan, current, worst, proof);
     return err == OK ? check_majority(node, plan, &plan->to, worst, proof) : err;
 }

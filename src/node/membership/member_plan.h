@@ -48,7 +48,7 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proo
  * Does nothing if the log already has a no-op or configuration entry at or after the index `proof`.
  * Also does nothing while the last such entry is uncommitted, or while several log writes are
  * pending. */
-void plan_request_proof(struct node *node, raft_index proof);
+void plan_append_noop(struct node *node, raft_index proof);
 bool plan_has_learner_at(const struct node *node, const char *raft_addr);
 /* If the plan removes this node, begins to transfer the leadership, so that the cluster need not
  * wait for an election timeout. Returns true if that transfer is in progress. The next leader then

@@ -162,13 +162,13 @@ void survivors_run(struct node *node)
             all->n--;
             all->reports[i] = all->reports[all->n];
         }
-    if (all->has_logged_alarm && !survivors_raise_alarm(node)) {
+    if (all->has_logged_alarm && !survivors_alarm_is_due(node)) {
         all->has_logged_alarm = false;
         log_info("the second cluster is no longer in contact with this node", "");
     }
 }
 
-bool survivors_raise_alarm(const struct node *node)
+bool survivors_alarm_is_due(const struct node *node)
 {
     for (uint32_t i = 0; node->survivors != NULL && i < node->survivors->n; i++)
         if (node->survivors->reports[i].survivor.rival_has_leader)

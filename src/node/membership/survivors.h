@@ -27,7 +27,7 @@
 void survivors_run(struct node *node);
 /* Returns true if the alarm `split` should be raised, because some node has recently reported that
  * a voter's address is in use by a second cluster that has its own leader. */
-bool survivors_raise_alarm(const struct node *node);
+bool survivors_alarm_is_due(const struct node *node);
 /* Copies the known survivors (members of an earlier cluster that still have its data) to `out`,
  * which must have MEMBERS_MAX elements.  Returns their number. */
 uint32_t survivors_list(const struct node *node, struct survivor *out);

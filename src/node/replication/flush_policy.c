@@ -29,7 +29,7 @@ enum {
 
 static uint64_t eighths_of_budget(const struct node *node, unsigned eighths)
 {
-    return node->config.cache_bytes / 8 * eighths;
+    return node->config.write_buffer_bytes / 8 * eighths;
 }
 
 static uint64_t rewritten_bytes(const struct node *node, const struct buffer_usage *buffer)
@@ -56,7 +56,7 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
     uint64_t left_for_open =
         excess(eighths_of_budget(node, OPEN_PART_MAX_EIGHTHS), memory_bytes(node, &open));
     uint64_t left_for_both =
-        excess(node->config.cache_bytes, open.bytes + memory_bytes(node, &sealed));
+        excess(node->config.write_buffer_bytes, open.bytes + memory_bytes(node, &sealed));
     uint64_t left = min_u64(left_for_open, left_for_both);
     return left == 0 ? 0 : min_u64(work, 1 + left / WORK_FLUSH_BYTES);
 }

@@ -54,8 +54,8 @@ struct log_writer {
     bool is_drop_in_flight; /* True while a write that deletes old entries is pending. */
     /* The moving average of how long a write of entries takes. */
     uint64_t write_us;
-    uint64_t written_ms; /* The time at which the last write of entries finished. */
-    uint64_t latest_ms;  /* How long the last write of any kind took. */
+    uint64_t written_ms;             /* The time at which the last write of entries finished. */
+    uint64_t last_write_duration_ms; /* How long the last write of any kind took. */
 };
 
 /* ---- the tail: the newest entries, in memory */
@@ -206,7 +206,7 @@ void log_writer_done(struct node *node, const struct log_job *job)
 {
     struct log_writer *w = node->log_writer;
     uint64_t took_us = node_now_us(node) - job->submitted_us;
-    w->latest_ms = took_us / 1000;
+    w->last_write_duration_ms = took_us / 1000;
     if (job->n > 0) {
         histogram_add(&node->stats.log_us, took_us);
         w->written_ms = node_now(node);
@@ -242,7 +242,8 @@ struct pending_write log_writer_oldest(const struct node *node, uint64_t now_ms)
 
 uint64_t log_writer_latest_ms(const struct node *node, uint64_t now_ms)
 {
-    return max_u64(node->log_writer->latest_ms, log_writer_oldest(node, now_ms).age_ms);
+    return max_u64(node->log_writer->last_write_duration_ms,
+                   log_writer_oldest(node, now_ms).age_ms);
 }
 
 /* ---- deleting the oldest entries */

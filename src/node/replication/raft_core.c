@@ -278,9 +278,9 @@ static void log_role(struct node *node, enum raft_role role_before, raft_id lead
 static void note_copies(struct node *node, const struct raft_update *u)
 {
     node->modes.bypassed = u->bypassed;
-    if (u->fewer_copies == (node->fewer_copies_ms != 0))
+    if (u->fewer_copies == (node->fewer_copies_since_ms != 0))
         return;
-    node->fewer_copies_ms = u->fewer_copies ? node_now(node) : 0;
+    node->fewer_copies_since_ms = u->fewer_copies ? node_now(node) : 0;
     if (u->fewer_copies)
         log_warn("a node is missing: new writes need the witness, and have fewer copies",
                  "see=\"holdfast doctor\"");

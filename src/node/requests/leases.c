@@ -229,7 +229,7 @@ static void submit_keepalive(struct node *node, struct op *op)
         renew(node, &command, &(struct kv_result){ 0 });
     op->write.confirming_term = node->term;
     op->outcome = OUTCOME_NOT_APPLIED;
-    reads_submit_admission(node, op);
+    reads_submit_barrier(node, op);
 }
 
 void leases_take_keepalives(struct node *node)

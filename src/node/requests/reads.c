@@ -236,7 +236,7 @@ static void serve(struct node *node, struct op *op)
     }
     if (op->read.stage == READ_ADMISSION || op->read.stage == READ_AUTH_RECHECK) {
         leave(node, op);
-        node->on_admission(node, op);
+        node->on_barrier_passed(node, op);
         return;
     }
     if (is_behind(node, op)) {
@@ -347,7 +347,7 @@ static void submit_for_admission(struct node *node, struct op *op, bool is_over_
         gather(node, op);
 }
 
-void reads_submit_admission(struct node *node, struct op *op)
+void reads_submit_barrier(struct node *node, struct op *op)
 {
     op->read.stage = READ_ADMISSION;
     submit_for_admission(node, op, false);

@@ -20,9 +20,9 @@ void reads_submit(struct node *node, struct op *op);
  * in op->read.index, without waiting for it to be applied. */
 void reads_submit_index_only(struct node *node, struct op *op);
 /* Makes a request of any type wait, like a linearizable read, until this node has applied every
- * entry that is committed now.  Then calls node->on_admission, which continues the request. */
-void reads_submit_admission(struct node *node, struct op *op);
-/* Works like reads_submit_admission, for a request to which this node has denied access based on a
+ * entry that is committed now.  Then calls node->on_barrier_passed, which continues the request. */
+void reads_submit_barrier(struct node *node, struct op *op);
+/* Works like reads_submit_barrier, for a request to which this node has denied access based on a
  * possibly outdated state.  Even an unauthorized client can cause such requests.  So they wait only
  * briefly, and if AUTH_RECHECKS_MAX are already waiting, further ones fail with ERR_OVERLOADED. */
 void reads_submit_auth_recheck(struct node *node, struct op *op);

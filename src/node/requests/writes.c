@@ -574,7 +574,7 @@ void writes_run(struct node *node)
     }
 }
 
-bool writes_are_proposed(const struct node *node)
+bool writes_none_await_proposal(const struct node *node)
 {
     const struct op_list *queues = node->writes->queues;
     return TAILQ_EMPTY(&queues[GATHERING]) && TAILQ_EMPTY(&queues[NOT_ADMITTED]);

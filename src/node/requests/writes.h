@@ -46,7 +46,7 @@ uint64_t writes_deadline(const struct node *node);
 /* Returns true if no write is waiting to be checked or to join the leader's next batch.  Expensive
  * writes that have passed the check, keepalives, and writes that wait for disk space do not
  * count. */
-bool writes_are_proposed(const struct node *node);
+bool writes_none_await_proposal(const struct node *node);
 /* Fails the writes whose deadline has passed at `now_ms`. UINT64_MAX fails all writes. */
 void writes_expire(struct node *node, uint64_t now_ms);
 /* Fails every write that has not been proposed or forwarded yet.  `err` is the error that they

@@ -101,7 +101,7 @@ struct fetch {
     uint64_t backoff_ms, next_ms;
     uint64_t begun_ms, logged_ms;
     /* When the phase READING began, and how many bytes were already stored by then. */
-    uint64_t reading_ms, resumed_at;
+    uint64_t reading_ms, resumed_bytes;
     /* The sender's history of terms, which gives the term of each part of its log.  This node uses
      * the history to find out whether it has entries that the snapshot lacks. */
     char terms[TERM_TEXT_MAX];
@@ -467,7 +467,7 @@ static void on_begun(struct node *node, const struct snapshot_job *job)
              "from=%016" PRIx64 " index=%" PRIu64 " bytes=%" PRIu64 " already_here=%" PRIu64,
              fetch->from, fetch->info.index, fetch->info.size, job->offset);
     fetch->phase = READING;
-    fetch->stored = fetch->resumed_at = job->offset;
+    fetch->stored = fetch->resumed_bytes = job->offset;
     fetch->reading_ms = fetch->logged_ms = fetch->progress_ms = node_now(node);
     request_chunks(node);
     store_next(node);
@@ -497,7 +497,7 @@ bool fetch_transfer(const struct node *node, struct node_transfer *out)
     *out = (struct node_transfer){ .kind = TRANSFER_FETCH };
     if (fetch->phase >= READING)
         out->progress = (struct task_progress){ PROGRESS_BYTES, fetch->stored, fetch->info.size,
-                                                fetch->stored - fetch->resumed_at,
+                                                fetch->stored - fetch->resumed_bytes,
                                                 node_now(node) - fetch->reading_ms };
     return fetch->phase != IDLE;
 }

@@ -163,7 +163,8 @@ static void on_reply(void *arg, const struct http_client_response *response)
     whois_request->discoverer->n_pending--;
     if (response->status == 200)
         read_reply(&whois_request->discoverer->discovery, blob_slice(response->body), reply);
-    if (reply->kind != WHOIS_NONE && !certificate_names(response->connection, reply->raft_addr)) {
+    if (reply->kind != WHOIS_NONE &&
+        !certificate_matches_host(response->connection, reply->raft_addr)) {
         log_warn("a node's certificate does not name the host of its raft address",
                  "asked=%s raft_addr=%s", reply->contact, reply->raft_addr);
         reply->kind = WHOIS_NONE;

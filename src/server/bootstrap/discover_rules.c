@@ -183,8 +183,8 @@ static bool any_member(const struct round *round)
  * distinct node that has no cluster yet and has the same --expect as this node.  This node must be
  * among them.  On success, `out` receives the nodes' raft addresses, sorted.  Otherwise `why` says
  * what is wrong. */
-static bool all_wait(const struct discovery *discovery, const struct round *round,
-                     struct address_list *out, char *why)
+static bool can_form_cluster(const struct discovery *discovery, const struct round *round,
+                             struct address_list *out, char *why)
 {
     bool self = false;
     out->n = 0;
@@ -236,7 +236,7 @@ static void wanted_set(const struct discovery *discovery, const struct round *ro
                  "%u of %s found; a cluster that has never run can begin with "
                  "fewer: give each node their number as --expect",
                  round->seen.total, COUNTED(expect, "expected address"));
-    } else if (!all_wait(discovery, round, out, why)) {
+    } else if (!can_form_cluster(discovery, round, out, why)) {
         out->n = 0;
     } else if (!is_confirmed) {
         snprintf(why, WHY_MAX, "found %s, as expected; repeating the lookup to confirm",

@@ -78,8 +78,9 @@ void server_live_settings(const struct options *options, struct node_config *con
     config->quota = options->quota;
     config->snapshot_rate = options->snapshot_rate;
     /* By default the write buffer gets an eighth of the memory, up to a maximum. */
-    uint64_t cache_bytes = MIN(memory_budget(MEMORY_AMPLE) / 8, CACHE_BYTES_DEFAULT_MAX);
-    config->cache_bytes = options->cache_bytes > 0 ? options->cache_bytes : cache_bytes;
+    uint64_t write_buffer_bytes = MIN(memory_budget(MEMORY_AMPLE) / 8, CACHE_BYTES_DEFAULT_MAX);
+    config->write_buffer_bytes =
+        options->write_buffer_bytes > 0 ? options->write_buffer_bytes : write_buffer_bytes;
     config->history_bytes = options->history_bytes;
     config->history_age_ms = options->history_age_ms;
 }

@@ -37,20 +37,21 @@
 /* The kinds of evidence that a node without a data directory has had data before.  Only one finding
  * is reported.  Kinds further down this list take precedence, because they are more likely to
  * concern this node. */
-enum trace {
-    TRACE_NONE,
+enum evidence {
+    EVIDENCE_NONE,
     /* The directory of a stopped node that is not in --peers.  It may have belonged to this node
      * under an earlier name and address. */
-    TRACE_UNKNOWN_NODE,
-    TRACE_ETCD,
+    EVIDENCE_UNKNOWN_NODE,
+    EVIDENCE_ETCD,
     /* A state or log under another name in the node's own directory, such as state.old. */
-    TRACE_LEFTOVER,
-    TRACE_FORMER_SELF, /* The directory of a stopped node with this node's name or raft address. */
-    TRACE_DATA_DIR_IS_NODE,
-    TRACE_UNFINISHED_JOIN,
-    TRACE_UNFINISHED_RESTORE,
+    EVIDENCE_LEFTOVER,
+    EVIDENCE_FORMER_SELF, /* The directory of a stopped node with this node's name or raft address.
+                           */
+    EVIDENCE_DATA_DIR_IS_NODE,
+    EVIDENCE_UNFINISHED_JOIN,
+    EVIDENCE_UNFINISHED_RESTORE,
     /* The node's own directory has data, which --storage=memory would ignore. */
-    TRACE_IGNORED_DIRECTORY,
+    EVIDENCE_IGNORED_DIRECTORY,
 };
 
 /* What we could read about the node that owns a directory.  `name` and `raft_addr` are "" if they
@@ -72,7 +73,7 @@ struct search {
     char own_path[DATA_PATH_MAX];
     /* The strongest evidence so far of existing data that this node was meant to use.  `path` is
      * where the evidence was found, and `node` describes the node that owns that directory. */
-    enum trace trace;
+    enum evidence trace;
     char path[PATH_MAX];
     struct stored_node node;
 };
@@ -137,24 +138,24 @@ static bool is_first_member(const struct node_config *config, const char *raft_a
     return false;
 }
 
-static enum trace judge_node(const struct stored_node *node, const struct node_config *config)
+static enum evidence judge_node(const struct stored_node *node, const struct node_config *config)
 {
     if (!node->has_data || node->is_running || node->is_witness || node->is_unused)
-        return TRACE_NONE;
+        return EVIDENCE_NONE;
     if (strcmp(node->name, config->identity.name) == 0 ||
         strcmp(node->raft_addr, config->identity.raft_addr) == 0)
-        return TRACE_FORMER_SELF;
+        return EVIDENCE_FORMER_SELF;
     /* If the data directory that was found belongs to one of our --peers, it is no cause for
      * concern.  That peer has data, so it will refuse to form a new, empty cluster with this
      * node. */
-    return is_first_member(config, node->raft_addr) ? TRACE_NONE : TRACE_UNKNOWN_NODE;
+    return is_first_member(config, node->raft_addr) ? EVIDENCE_NONE : EVIDENCE_UNKNOWN_NODE;
 }
 
 /* ---- the search */
 
 /* Records evidence of former data at `path`, unless equal or stronger evidence is already recorded.
  * Returns true if it was recorded. */
-static bool note_trace(struct search *search, enum trace trace, const char *path)
+static bool note_trace(struct search *search, enum evidence trace, const char *path)
 {
     if (trace <= search->trace)
         return false;
@@ -207,11 +208,11 @@ static bool is_handled_by_storage(const char *name)
 static void examine_own_entry(struct search *search, const char *path, const char *name)
 {
     if (strcmp(name, RESTORING_FILE) == 0)
-        note_trace(search, TRACE_UNFINISHED_RESTORE, path);
+        note_trace(search, EVIDENCE_UNFINISHED_RESTORE, path);
     else if (strcmp(name, JOINING_FILE) == 0)
-        note_trace(search, TRACE_UNFINISHED_JOIN, path);
+        note_trace(search, EVIDENCE_UNFINISHED_JOIN, path);
     else if (!is_handled_by_storage(name) && (has_file(path, "data.mdb") || has_log_or_state(path)))
-        note_trace(search, TRACE_LEFTOVER, path);
+        note_trace(search, EVIDENCE_LEFTOVER, path);
 }
 
 /* Looks for this node's old data in `path`, an entry of --data-dir.  The entry may be the node's
@@ -241,7 +242,7 @@ static void examine_renamed_data_dir(struct search *search, const char *path, co
 static void examine_for_etcd(struct search *search, const char *path)
 {
     if (has_file(path, "member/snap/db"))
-        note_trace(search, TRACE_ETCD, path);
+        note_trace(search, EVIDENCE_ETCD, path);
 }
 
 static void search_all(struct search *search)
@@ -253,7 +254,7 @@ static void search_all(struct search *search)
     examine_for_etcd(search, data_dir);
     examine_for_etcd(search, search->own_path);
     if (has_log_or_state(data_dir) || has_file(data_dir, RESTORING_FILE))
-        note_trace(search, TRACE_DATA_DIR_IS_NODE, data_dir);
+        note_trace(search, EVIDENCE_DATA_DIR_IS_NODE, data_dir);
     /* Find the parent with dirname.  Appending "/.." would fail if --data-dir does not exist
      * yet. */
     snprintf(parent, sizeof parent, "%s", data_dir);
@@ -282,10 +283,10 @@ static char *remove_command(const char *path)
  * has to choose another --data-dir instead. */
 static char *command_to_start_empty(const struct search *search)
 {
-    if (search->trace == TRACE_ETCD || search->trace == TRACE_DATA_DIR_IS_NODE)
+    if (search->trace == EVIDENCE_ETCD || search->trace == EVIDENCE_DATA_DIR_IS_NODE)
         return NULL;
     bool is_marker =
-        search->trace == TRACE_UNFINISHED_RESTORE || search->trace == TRACE_UNFINISHED_JOIN;
+        search->trace == EVIDENCE_UNFINISHED_RESTORE || search->trace == EVIDENCE_UNFINISHED_JOIN;
     return is_marker ? remove_command(search->path) : server_retire_command(search->path);
 }
 
@@ -297,41 +298,41 @@ static void explain(const struct search *search, char *why)
     const struct stored_node *node = &search->node;
     const char *path = search->path, *own_path = search->own_path;
     switch (search->trace) {
-    case TRACE_UNFINISHED_RESTORE:
+    case EVIDENCE_UNFINISHED_RESTORE:
         reject(why,
                REFUSAL "a restore into %.300s has not finished; wait for it, or run holdfast "
                        "restore again" OR_JOIN,
                own_path);
         break;
-    case TRACE_UNFINISHED_JOIN:
+    case EVIDENCE_UNFINISHED_JOIN:
         reject(why, REFUSAL "it was interrupted while it joined one in %.300s" OR_JOIN, own_path);
         break;
-    case TRACE_DATA_DIR_IS_NODE:
+    case EVIDENCE_DATA_DIR_IS_NODE:
         reject(why,
                REFUSAL "%.300s is itself the directory of a node; give its parent as --data-dir, "
                        "and its name as --id",
                path);
         break;
-    case TRACE_IGNORED_DIRECTORY:
+    case EVIDENCE_IGNORED_DIRECTORY:
         reject(why,
                REFUSAL "%.300s holds the data of a node with this name, which --storage=memory "
                        "would ignore; leave out that flag, or choose another --id or --data-dir",
                path);
         break;
-    case TRACE_LEFTOVER:
+    case EVIDENCE_LEFTOVER:
         reject(why,
                REFUSAL "%.300s holds data of a node that was here before; put that data back, or "
                        "restore a backup" OR_JOIN,
                path);
         break;
-    case TRACE_ETCD:
+    case EVIDENCE_ETCD:
         reject(why,
                REFUSAL "%.300s holds the data of etcd, which Holdfast cannot open; choose another "
                        "--data-dir, and copy the keys with holdfast etcd-import",
                path);
         break;
-    case TRACE_FORMER_SELF:
-    case TRACE_UNKNOWN_NODE:
+    case EVIDENCE_FORMER_SELF:
+    case EVIDENCE_UNKNOWN_NODE:
         reject(why,
                REFUSAL "%.200s may be its former data directory (name %s, raft address %.80s); if "
                        "so, correct --data-dir and --id, or move it back to %.150s; if it is "
@@ -340,7 +341,7 @@ static void explain(const struct search *search, char *why)
                path, node->name[0] != '\0' ? node->name : "unknown",
                node->raft_addr[0] != '\0' ? node->raft_addr : "unknown", own_path);
         break;
-    case TRACE_NONE:
+    case EVIDENCE_NONE:
         break;
     }
 }
@@ -353,10 +354,10 @@ enum err former_data_check(const struct options *options, const struct node_conf
     if (options->storage == STORAGE_LMDB)
         search_all(&search);
     else if (read_stored_node(search.own_path).has_data)
-        note_trace(&search, TRACE_IGNORED_DIRECTORY, search.own_path);
-    if (search.trace == TRACE_NONE)
+        note_trace(&search, EVIDENCE_IGNORED_DIRECTORY, search.own_path);
+    if (search.trace == EVIDENCE_NONE)
         return OK;
     explain(&search, why);
     *give_up = command_to_start_empty(&search);
-    return search.trace == TRACE_UNFINISHED_RESTORE ? ERR_LOCKED : ERR_FOREIGN;
+    return search.trace == EVIDENCE_UNFINISHED_RESTORE ? ERR_LOCKED : ERR_FOREIGN;
 }

@@ -116,7 +116,8 @@ static void note_address(struct locator *locator, struct bufferevent *connection
     const char *known = node_address(node, id);
     if (known == NULL || strcmp(known, raft_addr) == 0 || !is_silent(node, id))
         return;
-    if (certificate_names(connection, known) && certificate_names(connection, raft_addr)) {
+    if (certificate_matches_host(connection, known) &&
+        certificate_matches_host(connection, raft_addr)) {
         node_member_moved(node, id, raft_addr);
     } else if (locator->round >= locator->log_from_round) {
         locator->log_from_round = locator->round + LOG_AGAIN_ROUNDS;
@@ -195,7 +196,7 @@ static void relay_question(struct locate_request *request, struct bufferevent *c
 {
     cJSON *json = cJSON_Parse(join);
     const char *raft_addr = join[0] != '\0' ? answer_raft_addr(json) : request->contact;
-    if (raft_addr != NULL && certificate_names(connection, raft_addr))
+    if (raft_addr != NULL && certificate_matches_host(connection, raft_addr))
         send_question(request, request->locator->process->options.raft_listen, slice_text(join),
                       on_answered);
     cJSON_Delete(json);
@@ -212,7 +213,7 @@ static bool notify_if_rival(struct locate_request *request, struct bufferevent *
     struct process *process = request->locator->process;
     struct json notice;
     json_init(&notice);
-    bool is_rival = certificate_names(connection, request->contact) &&
+    bool is_rival = certificate_matches_host(connection, request->contact) &&
                     survivor_notice_prepare(process, request->contact, whois, &notice);
     if (is_rival) {
         struct http_client_request post = question_request(process->peer_tls, request->key,

@@ -89,7 +89,7 @@ bool answer_id(const cJSON *object, const char *name, uint64_t *out)
     return text != NULL && text_read_id(slice_text(text), out);
 }
 
-bool certificate_names(struct bufferevent *connection, const char *address)
+bool certificate_matches_host(struct bufferevent *connection, const char *address)
 {
     char host[256], why[ADDRESS_WHY_MAX];
     uint16_t port;

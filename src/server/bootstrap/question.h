@@ -88,6 +88,6 @@ const char *answer_raft_addr(const cJSON *object);
 bool answer_id(const cJSON *object, const char *name, uint64_t *out);
 /* Returns whether the TLS certificate at the other end of `connection` is valid for the host in
  * `address`.  Returns true if the connection is plain, or uses a cluster key. */
-bool certificate_names(struct bufferevent *connection, const char *address);
+bool certificate_matches_host(struct bufferevent *connection, const char *address);
 
 #endif

@@ -82,7 +82,7 @@ static void write_log(struct lmdb_txn *txn, const struct creation *creation)
         put_rows(txn, meta, rows, 1);
     }
     if (creation->adopt != NULL) {
-        struct meta_put origin = { .key = META_ORIGIN };
+        struct meta_put origin = { .key = META_CREATED_BY };
         snprintf(origin.text, META_TEXT_MAX, "restored from %016" PRIx64, creation->info.checksum);
         lmdb_txn_put_meta(txn, meta, &origin);
     }

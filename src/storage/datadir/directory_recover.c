@@ -430,7 +430,7 @@ static void extend_log(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi
     snprintf(origin, sizeof origin, META_RECOVERED_AT "%" PRIu64 META_RECOVERED_FROM "%016" PRIx64,
              next_index(plan) - 1, old_cluster(&found->identity));
     meta_of_vote(term, plan->identity.id, rows);
-    meta_put_text(&rows[VOTE_ROWS], META_ORIGIN, origin);
+    meta_put_text(&rows[VOTE_ROWS], META_CREATED_BY, origin);
     for (unsigned i = 0; i < VOTE_ROWS + 1; i++)
         lmdb_txn_put_meta(txn, meta, &rows[i]);
 }

@@ -63,7 +63,7 @@ static enum err read_identity(const char *path, struct meta_put rows[ALL_ROWS], 
     meta_of_identity(&(struct identity){ 0 }, rows);
     for (unsigned i = 0; i < IDENTITY_ROWS; i++)
         rows[i].text[0] = '\0';
-    meta_put_text(&rows[ORIGIN], META_ORIGIN, "");
+    meta_put_text(&rows[ORIGIN], META_CREATED_BY, "");
     meta_put_text(&rows[WITNESS], META_WITNESS, "");
     meta_put_text(&rows[LINEAGE], META_LINEAGE, "");
     enum err err = meta_read(path, "log", rows, ALL_ROWS, message);

@@ -112,7 +112,7 @@ enum shortage lmdb_shortage(const char *path)
 
 static _Thread_local bool may_pass;
 
-bool storage_failure_may_pass(void)
+bool storage_failure_is_temporary(void)
 {
     return may_pass;
 }

@@ -82,7 +82,7 @@ enum {
      * pause ends. */
     PAUSE_MAX_US = 200 * 1000,
     /* Once its pauses add up to this time, the scrub continues at full speed. */
-    PAUSES_MAX_US = 60 * 1000 * 1000,
+    TOTAL_PAUSE_MAX_US = 60 * 1000 * 1000,
 };
 
 struct pace {
@@ -94,7 +94,7 @@ static bool proceed(void *arg)
 {
     struct pace *pace = arg;
     uint64_t worked_us = clock_monotonic_us() - pace->slice_began_us;
-    if (worked_us >= SLICE_US && pace->paused_us < PAUSES_MAX_US) {
+    if (worked_us >= SLICE_US && pace->paused_us < TOTAL_PAUSE_MAX_US) {
         uint64_t us = min_u64(PAUSE_TIMES * worked_us, PAUSE_MAX_US);
         usleep((useconds_t)us);
         pace->paused_us += us;

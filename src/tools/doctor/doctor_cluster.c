@@ -328,7 +328,7 @@ static void query_members(struct holdfast *db, const char *node, struct observed
 
 /* The endpoints may lead to nodes of several clusters, for example if one node has lost its disk
  * and started anew.  The first node to answer may belong to the wrong cluster.  So ask each cluster
- * for its members, choose the best one with doctor_prefers, and leave it in *out. */
+ * for its members, choose the best one with doctor_is_better_cluster, and leave it in *out. */
 static void choose_cluster(struct holdfast *db, struct observed_cluster *out)
 {
     struct observed_cluster *other = memory_new(sizeof *other);
@@ -341,7 +341,7 @@ static void choose_cluster(struct holdfast *db, struct observed_cluster *out)
             continue;
         *other = *out;
         query_members(db, node->url, other);
-        if (doctor_prefers(other, out))
+        if (doctor_is_better_cluster(other, out))
             *out = *other;
     }
     free(other);

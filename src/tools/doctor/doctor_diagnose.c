@@ -175,7 +175,8 @@ static unsigned weight(const struct observed_cluster *cluster, const struct obse
     return score;
 }
 
-bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other)
+bool doctor_is_better_cluster(const struct observed_cluster *one,
+                              const struct observed_cluster *other)
 {
     return weight(one, other) > weight(other, one);
 }

@@ -11,7 +11,8 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
 
 /* If nodes of two clusters respond, doctor has to choose which cluster to diagnose.  Returns true
  * if `one` is the better choice.  Both arguments must have the same list of nodes. */
-bool doctor_prefers(const struct observed_cluster *one, const struct observed_cluster *other);
+bool doctor_is_better_cluster(const struct observed_cluster *one,
+                              const struct observed_cluster *other);
 
 /* Returns true if the members that doctor can reach are exactly those that the cluster's own nodes
  * can reach, and no member lags behind.  A false result may mean that a member has just started or

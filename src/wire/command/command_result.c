@@ -208,7 +208,7 @@ static bool result_err_valid(enum err err)
            err == ERR_NO_INTEGER || err == ERR_OUT_OF_RANGE || err == ERR_COMPACTED ||
            err == ERR_BAD_REQUEST || err == ERR_UNAUTHENTICATED || err == ERR_FORBIDDEN ||
            err == ERR_NO_ROLE || err == ERR_NO_TOKEN || err == ERR_TOKEN_EXISTS ||
-           err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_KEYS_FULL ||
+           err == ERR_NO_LEASE || err == ERR_KEY_REUSED || err == ERR_IDEMPOTENCY_FULL ||
            err == ERR_NO_SPACE || err == ERR_IMPORTING || err == ERR_LOCK_HELD ||
            err == ERR_KEY_NOT_FOUND;
 }

@@ -371,12 +371,13 @@ LOOP_TEST(comparisons_on_a_large_value_do_not_starve_other_writes, 0, 2)
 /* How long `n` expensive deletes take.  Time passes while the node works. */
 static uint64_t expensive_deletes_ms(uint32_t n, bool others_write)
 {
-    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 1,
-                                                                     .seed = 3,
-                                                                     .disk_min_ms = 1,
-                                                                     .disk_max_ms = 1,
-                                                                     .slow_turns = 20,
-                                                                     .cache_bytes = 256 << 20 });
+    struct cluster *cluster =
+        cluster_new(&(struct cluster_options){ .n = 1,
+                                               .seed = 3,
+                                               .disk_min_ms = 1,
+                                               .disk_max_ms = 1,
+                                               .slow_turns = 20,
+                                               .write_buffer_bytes = 256 << 20 });
     uint32_t next = 0, failed = 0;
     ck_assert_int_eq(cluster_await_leader(cluster), 0);
     while (next < 30000)

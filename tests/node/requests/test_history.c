@@ -298,7 +298,7 @@ static void start_with_many_keys(void)
 {
     static char names[BATCH][16];
     static struct kv_op sets[BATCH];
-    start((struct cluster_options){ .cache_bytes = CACHE });
+    start((struct cluster_options){ .write_buffer_bytes = CACHE });
     overwrite(1);
     for (uint32_t key = 0; key < KEYS; key++) {
         snprintf(names[key % BATCH], sizeof names[0], "many/%05u", key);
@@ -484,7 +484,7 @@ TEST(a_flush_of_a_cold_state_frees_no_more_than_the_write_buffer_holds)
     static const char value[CACHE / 16];
     const struct kv_op set = { KV_SET, .key = slice_text("k"),
                                .value = slice_of(value, sizeof value) };
-    start((struct cluster_options){ .cache_bytes = CACHE });
+    start((struct cluster_options){ .write_buffer_bytes = CACHE });
     for (int i = 0; i < 100; i++)
         must_apply(command_encode_program(&set, 1));
     cluster_run(cluster, 2000);

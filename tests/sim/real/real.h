@@ -106,7 +106,7 @@ struct real_options {
     uint32_t mix[12];    /* of each operation */
     uint32_t safety_ms;
     uint32_t election_min_ms, election_max_ms, heartbeat_ms, batch_entries, linger_ms, flush_ms;
-    uint32_t cache_bytes, degraded_after_ms;
+    uint32_t write_buffer_bytes, degraded_after_ms;
     uint32_t state_page_bytes; /* 0: the default */
     uint64_t log_keep, snapshot_rate;
     uint32_t snapshot_chunk, snapshot_faults;

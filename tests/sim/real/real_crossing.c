@@ -271,7 +271,7 @@ static void stop(uint32_t i)
 static void defragment(uint32_t i)
 {
     w->node[i].node->modes.rewriting = true;
-    w->node[i].node->config.cache_bytes = 2000;
+    w->node[i].node->config.write_buffer_bytes = 2000;
 }
 
 static void skew_clock(uint32_t i)
@@ -306,7 +306,7 @@ static void recover(uint32_t i)
     m->disk->free_bytes = the.free_bytes;
     if (m->node != NULL) {
         m->node->modes.rewriting = false;
-        m->node->config.cache_bytes = w->options.cache_bytes;
+        m->node->config.write_buffer_bytes = w->options.write_buffer_bytes;
     }
     real_restart(w, i);
     real_turn(w, i);
@@ -714,7 +714,7 @@ static void start_nodes(void)
         .check_quorum = true,
         .batch_entries = 64,
         .flush_ms = 100,
-        .cache_bytes = 1 << 20,
+        .write_buffer_bytes = 1 << 20,
         .history_bytes = 1 << 20,
         .log_keep = 2,
         .snapshot_chunk = 16 * 1024,

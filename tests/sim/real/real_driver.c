@@ -332,7 +332,7 @@ static struct node_config config_of(struct real_world *w, uint32_t i)
                                   .snapshot_chunk = o->snapshot_chunk,
                                   .snapshot_rate = o->snapshot_rate,
                                   .log_keep_bytes = UINT64_MAX,
-                                  .cache_bytes = o->cache_bytes,
+                                  .write_buffer_bytes = o->write_buffer_bytes,
                                   .seed = sim_draw(&w->random),
                                   .pre_vote = o->pre_vote,
                                   .check_quorum = o->check_quorum };

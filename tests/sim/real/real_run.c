@@ -121,7 +121,7 @@ static void draw_options(struct real_world *w)
     o->safety_ms = sim_between(r, 800, 3000);
     o->batch_entries = sim_between(r, 1, 64);
     o->flush_ms = sim_between(r, 20, 1000);
-    o->cache_bytes = sim_below(r, 4) == 0 ? sim_between(r, 500, 4000) : 1u << 20;
+    o->write_buffer_bytes = sim_below(r, 4) == 0 ? sim_between(r, 500, 4000) : 1u << 20;
     o->keep_writes = sim_below(r, 2) == 0;
     o->local_only = sim_below(r, 5) == 0;
     real_snapshot_options(w);

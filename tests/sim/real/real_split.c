@@ -148,7 +148,7 @@ static void start_second(struct real_world *w)
                                    .heartbeat_ms = 20,
                                    .batch_entries = 64,
                                    .flush_ms = 1000,
-                                   .cache_bytes = 1 << 20,
+                                   .write_buffer_bytes = 1 << 20,
                                    .log_keep = UINT64_MAX,
                                    .history_bytes = UINT64_MAX,
                                    .seed = w->seed };

@@ -44,7 +44,8 @@ void real_store_options(struct real_world *w)
     o->log_us /= 8;
     o->think_us *= 4;
     o->state_us = sim_swarm(&dice, 20000);
-    o->cache_bytes = sim_below(&dice, 4) != 0 ? sim_between(&dice, 2000, 40000) : LARGE_CACHE;
+    o->write_buffer_bytes =
+        sim_below(&dice, 4) != 0 ? sim_between(&dice, 2000, 40000) : LARGE_CACHE;
     o->quota = sim_below(&dice, 3) == 0 ? sim_between(&dice, 3000, 30000) : 0;
     o->unfinished_crashes = sim_swarm(&dice, 300);
     if (o->snapshot_chunk < 700)
@@ -55,7 +56,7 @@ void real_store_configure(const struct real_world *w, struct node_config *config
 {
     config->history_bytes = w->options.history_bytes;
     config->history_age_ms = w->options.history_age_ms;
-    config->cache_bytes = w->options.cache_bytes;
+    config->write_buffer_bytes = w->options.write_buffer_bytes;
     config->quota = w->options.quota >> config->identity.id % 5; /* a new leader may lower it */
 }
 
@@ -64,7 +65,7 @@ void real_store_heal(struct real_world *w)
     w->options.quota = 0;
     if (machine_commit_us(&w->machine) >
         1000) /* a flush for every few changes would take too long */
-        w->options.cache_bytes = LARGE_CACHE;
+        w->options.write_buffer_bytes = LARGE_CACHE;
     for (uint32_t i = 0; i < w->options.n; i++) {
         if (!real_is_up(w, i))
             continue;

@@ -90,7 +90,8 @@ static const struct node *witness_of_whole_cluster(const struct real_world *w)
 static bool is_at_rest(const struct real_world *w, const struct node *witness)
 {
     const struct node *leader = w->node[real_leader(w)].node;
-    return leader->fewer_copies_ms == 0 && roster_checksum(witness) == roster_checksum(leader) &&
+    return leader->fewer_copies_since_ms == 0 &&
+           roster_checksum(witness) == roster_checksum(leader) &&
            configs_last_index(witness) == configs_last_index(leader);
 }
 

@@ -129,7 +129,7 @@ static void on_user_found(struct call *call)
     const Etcd__NameRequest *request = call->rpc->request;
     const struct auth_list *list = call->op.auth.list;
     struct login *login = call->rpc->state;
-    call->op.credential.kind = call_needs_identity(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
+    call->op.credential.kind = call_auth_is_enabled(call) ? CREDENTIAL_NONE : CREDENTIAL_UNCHECKED;
     if (rpc_failed(call, 0))
         return;
     bool is_token = list->n_tokens > 0 && token_decode(blob_slice(list->tokens[0]), &login->user) &&
@@ -181,7 +181,7 @@ void etcd_login(struct call *call)
     login->login_key = admission_login_key(admission, address, slice_text(login->name));
     bool is_token = call_parse_token(call, request->password, &login->claimed, why);
     /* A root token is verified locally, so an operator can log in with it even without a quorum. */
-    if (is_root(call) && call_needs_identity(call))
+    if (is_root(call) && call_auth_is_enabled(call))
         verify_token(call, request->password);
     else if (!is_token && !may_log_in(call))
         rpc_fail(call, error_of(ERR_OVERLOADED, NULL));

@@ -48,7 +48,7 @@ static void not_found(struct call *call, enum err err)
 static void reply_auth_status(struct call *call)
 {
     Etcd__AuthStatusResponse response = ETCD__AUTH_STATUS_RESPONSE__INIT;
-    response.enabled = call_needs_identity(call);
+    response.enabled = call_auth_is_enabled(call);
     if (!rpc_failed(call, 0))
         rpc_reply(call, &response);
 }

@@ -825,7 +825,7 @@ static void refuse_all(struct call *call)
     const struct watching *watching = call->rpc->state;
     const Etcd__WatchRequest *request;
     char text[DENIAL_TEXT_MAX];
-    if (!call_needs_identity(call))
+    if (!call_auth_is_enabled(call))
         rpc_fail(call, (struct rpc_error){ GRPC_UNAVAILABLE, "auth was disabled: watch again" });
     for (request = stream_receive(call); request != NULL; request = stream_receive(call))
         if (request->create_request != NULL)
