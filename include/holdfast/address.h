@@ -19,8 +19,10 @@ bool address_parse(const char *address, bool port_zero, char host[256], uint16_t
  * Otherwise *lookup is 0, and errno has the reason. */
 int address_connect(const char *host, const char *port, int timeout_s, int *lookup);
 /* Copies the next address of the comma-separated *list to `out`, and advances *list.  Returns false
- * at the end of the list.  An entry that does not fit into `out` is truncated.  Even truncated, it
- * is too long to be mistaken for a valid address. */
+ * at the end of the list.
+ *
+ * An entry that does not fit into `out` is truncated.  `out` is larger than any valid address, so a
+ * truncated entry cannot be mistaken for a valid one. */
 bool address_next(const char **list, char out[ADDRESS_ENTRY_MAX]);
 /* Returns true if the host is the wildcard 0.0.0.0 or [::], in any spelling.  A server can listen
  * on the wildcard, but other machines cannot connect to it. */

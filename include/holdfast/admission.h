@@ -53,9 +53,9 @@ bool admission_requires_auth(const struct admission *admission);
  * header, or NULL.  `certificate` is the common name of a verified client certificate, or NULL, and
  * is used only if there is no header.
  *
- * Returns false with a message in `why` if the header is malformed, or holds neither a root token
- * nor anything with the form of a cluster token.  The node checks later whether a cluster token
- * exists. */
+ * The header must hold a token from --root-token-file, or something that looks like a token issued
+ * by the cluster.  Otherwise the function returns false, with a message in `why`.  Whether the
+ * cluster has really issued the token is checked later, by the node. */
 bool admission_identify(struct admission *admission, const char *authorization,
                         const char *certificate, uint64_t now_ms, struct credential *out,
                         char *why);
@@ -65,10 +65,12 @@ bool admission_identify(struct admission *admission, const char *authorization,
 bool admission_is_root(struct admission *admission, const struct credential *credential,
                        uint64_t now_ms);
 
-/* A login token is the token that a user gets for a password.  It expires on this node
- * `login_ttl_ms` after it was issued or last renewed here.  Call admission_renew_login on each use,
- * but only after the node has verified the token.  Other kinds of credential never expire here, and
- * renewing them does nothing. */
+/* Returns true if `credential` is an expired login token.  A login token is the token that a user
+ * gets for a password.  It expires on this node `login_ttl_ms` after it was issued or last renewed
+ * here.
+ *
+ * Call admission_renew_login on each use, but only after the node has verified the token.  Both
+ * functions ignore other kinds of credential. */
 bool admission_login_expired(const struct admission *admission, const struct credential *credential,
                              uint64_t wall_ms);
 void admission_renew_login(struct admission *admission, const struct credential *credential,
@@ -87,12 +89,12 @@ enum { SEALED_TOKEN_MAX = 292 }; /* The maximum size of an encrypted token, in b
  * the node must already have verified `credential`, which fills in the salt for the encryption key.
  * The caller owns the returned blob.  Returns NULL if memory is exhausted. */
 struct blob *admission_seal(const char *authorization, const struct credential *credential);
-/* Like admission_identify, but takes the encrypted token from a cookie.  Returns false if `sealed`
+/* Like admission_identify, but takes an encrypted token from a cookie.  Returns false if `sealed`
  * is invalid.
  *
- * A root token is decrypted at once.  Decrypting any other token needs data from the node's state.
- * In that case *out keeps a pointer to `sealed`, and matches no identity until admission_unseal has
- * succeeded. */
+ * A root token is decrypted at once.  Any other token can only be decrypted later, by
+ * admission_unseal, because that needs data from the node's state.  Until then, *out keeps a
+ * pointer to `sealed` and matches no identity. */
 bool admission_identify_sealed(struct admission *admission, const struct blob *sealed,
                                uint64_t now_ms, struct credential *out);
 /* Decrypts the token in `credential->sealed`, and fills in `credential` from it.  The decryption
@@ -103,25 +105,28 @@ void admission_unseal(struct admission *admission, struct credential *credential
 
 /* ---- rate limits */
 
-/* Records whether the node has found the token in `credential` to be valid.  Only a valid token
- * gets a rate limit of its own from admission_client_key. */
+/* Records whether the node has found the token in `credential` to be valid.  A valid token gets a
+ * rate limit of its own.  Requests with any other token count as anonymous
+ * (admission_client_key). */
 void admission_set_verified(struct admission *admission, const struct credential *credential,
                             bool is_verified);
-/* Returns the number under which the rate limits count a request: a hash of its identity, or
- * `address_key` for an anonymous client.  A token counts as anonymous until the node has found it
- * valid.  Otherwise a client could escape its limit by making up tokens. */
+/* Returns the number that identifies a request's client in the rate limits.  It is a hash of the
+ * client's identity, or `address_key` for an anonymous client.  A client with a token counts as
+ * anonymous until the node has found the token valid.  Otherwise a client could escape its limit by
+ * making up tokens. */
 uint64_t admission_client_key(const struct admission *admission,
                               const struct credential *credential, uint64_t address_key);
-/* Returns the number under which the rate limits count the anonymous clients at an IP address. */
+/* Returns the key (a hash of the IP address) under which the rate limiter counts the requests of
+ * all anonymous clients at `address`. */
 uint64_t admission_address_key(const struct admission *admission, const char *address);
 /* Applies the rate limits to a new request of `bytes` bytes.  Returns 0 if the request is admitted,
  * and then counts it against the limits.  Otherwise returns how many milliseconds the client must
  * wait. */
 uint64_t admission_admit(struct admission *admission, uint64_t client_key, size_t bytes,
                          uint64_t now_ms);
-/* Counts additional bytes against a client's rate limits after its request was admitted.  Examples
- * are the response, and stored values that the request copies.  This may delay the client's later
- * requests. */
+/* Counts additional bytes against a client's rate limits after its request was admitted, such as
+ * the bytes of the response, or of stored values that the request copies.  The client's later
+ * requests may have to wait as a result. */
 void admission_charge(struct admission *admission, uint64_t client_key, uint64_t bytes,
                       uint64_t now_ms);
 /* Checks the byte rate limits again for a request that has already been admitted.  `own` is the
@@ -150,10 +155,12 @@ uint64_t admission_lockout_ms(struct admission *admission, const char *address, 
  * on its machine. */
 uint64_t admission_login_key(const struct admission *admission, const char *address,
                              struct slice name);
-/* Returns a hash that identifies one login attempt: this password for this user from this address.
- * The hash changes when the user gets a new password.  If admission_guess_has_failed returns true
- * for the hash, the caller can refuse the login without the slow password hashing.  The caller need
- * not count that failure again, because repeating a wrong password tells an attacker nothing. */
+/* Returns a hash that identifies one login attempt: this password, for this user, from this
+ * address.  The hash changes when the user gets a new password.
+ *
+ * If admission_guess_has_failed returns true for the hash, the same attempt has already failed.
+ * The caller can then refuse the login without the slow password hashing.  It need not count
+ * another failed login, because repeating a wrong password tells an attacker nothing. */
 uint64_t admission_guess_key(const struct admission *admission, uint64_t login_key,
                              struct slice name, const struct auth_token *user,
                              struct slice password);

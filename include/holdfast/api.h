@@ -96,16 +96,16 @@ struct api;
  * failure, writes the details to `message`, which has HTTP_MESSAGE_MAX bytes. */
 MUST_CHECK enum err api_new(struct event_base *base, const struct api_config *config,
                             struct node *node, struct api **out, char *message);
-/* Handles an HTTP request that arrived on the raft port, the only port that a joining node knows.
- * `api` is the struct api from api_new.  It is a void pointer so that the function fits
- * http_handler_fn. */
+/* Handles an API request that arrived on the raft port.  A joining node sends its requests there,
+ * because it knows no other port of the members.  `api` is the struct api from api_new.  It is a
+ * void pointer so that the function fits http_handler_fn. */
 void api_handle(void *api, struct http_request *request);
 /* Records the tracing spans of a write that a follower forwarded to this leader.  Call it from the
  * node's `traced` callback (struct node_host). */
 void api_trace_forwarded(struct tracer *tracer, const struct op *op, uint64_t took_us);
 
-/* Applies a changed configuration.  Only the two timeouts, `idempotency_window_ms`,
- * `watch_progress_ms` and `slow_ms` can change while the server runs. */
+/* Applies a changed configuration.  Only `default_timeout_ms`, `max_timeout_ms`,
+ * `idempotency_window_ms`, `watch_progress_ms` and `slow_ms` can change while the server runs. */
 void api_reconfigure(struct api *api, const struct api_config *config);
 /* Returns the client port's number, which the kernel chose if the configuration had port 0. */
 uint16_t api_port(const struct api *api);
@@ -114,15 +114,16 @@ uint16_t api_port(const struct api *api);
 void api_stop(struct api *api);
 /* Returns true if all requests are answered and all responses have been sent. */
 bool api_idle(struct api *api);
-/* Stops the HTTP threads and ends the streaming responses.  Requests that the threads had queued
- * for the node are then submitted to it.  Call this after the event loop has stopped, and before
- * freeing the node and its stores. */
+/* Stops the HTTP threads and ends the streaming responses.  Then hands the node any requests that
+ * those threads had queued but the node had not received yet.  Call this after the event loop has
+ * stopped, and before freeing the node and its stores. */
 void api_detach(struct api *api);
-/* Frees the server, and does nothing if `api` is NULL.  Requests that are still open fail with the
- * error "shutting_down"; open writes also report that their outcome is unknown.
+/* Frees the API server, and does nothing if `api` is NULL.  Requests that are still open fail with
+ * the error "shutting_down"; open writes also report that their outcome is unknown.
  *
- * After api_detach, the node and the server may be freed in either order, but the node must not run
- * in between.  If the node is freed first, it completes the open requests itself. */
+ * After api_detach, the caller may call node_free and api_free in either order, but must not run
+ * the node in between.  If node_free comes first, it is node_free that completes the open
+ * requests. */
 void api_free(struct api *api);
 
 /* The two functions below convert a struct survivor to and from a JSON object.  A survivor (node.h)

@@ -24,8 +24,9 @@ enum credential_kind {
     /* The request presented a token from this node's --root-token-file, which allows everything.
      * src/admission has already verified it.  `digest` is the token's SHA-256. */
     CREDENTIAL_ROOT,
-    /* The request presented a token of the cluster.  `id` is the token's id, and `digest` is the
-     * SHA-256 of its secret.  Unless `name` is empty, the stored token must have that name. */
+    /* The request presented a token that the cluster has issued.  `id` is the token's id, and
+     * `digest` is the SHA-256 of its secret.  If `name` is not empty, the stored token must have
+     * that name. */
     CREDENTIAL_TOKEN,
     /* The request came with a verified client certificate, whose common name is in `name`. */
     CREDENTIAL_CERTIFICATE,
@@ -34,7 +35,8 @@ enum credential_kind {
 };
 
 enum { AUTH_DIGEST_SIZE = 32, AUTH_SALT_SIZE = 16 };
-/* The `generation` of a credential that stays valid when the user's password changes. */
+/* A credential's `generation` is normally the version number of the user's password.  This special
+ * value means that the credential stays valid when the password changes. */
 #define GENERATION_ANY UINT32_MAX
 
 struct credential {
@@ -55,14 +57,15 @@ struct credential {
     } login;
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
-    /* The salt of the user's password.  The node copies it from the stored token, because
-     * admission_seal needs it to encrypt the token for a cookie. */
+    /* The salt of the user's password, which the node fills in when it verifies the credential.
+     * admission_seal needs the salt for the key with which it encrypts the token for a cookie. */
     unsigned char salt[AUTH_SALT_SIZE];
     char name[IDENTITY_NAME_MAX + 1];
-    /* Browsers authenticate watches with a cookie that holds an encrypted token.  This is that
-     * encrypted token, or NULL if the request does not use the cookie.  While it is set, only the
-     * field `id` is known.  The node decrypts the token with node_host.unseal when it checks the
-     * credential.  The request owns the blob. */
+    /* A token in encrypted form, from the cookie with which browsers authenticate watches.  NULL if
+     * the request does not use the cookie.  The request owns the blob.
+     *
+     * While this field is set, `id` is the only other field that is known.  The node decrypts the
+     * token with node_host.unseal when it checks the credential. */
     const struct blob *sealed;
     /* A hash of the watch cookie, or 0 if the request has none.  Unlike `sealed`, it stays set
      * after the token has been decrypted. */
@@ -125,8 +128,9 @@ struct auth_role {
     struct auth_permission permissions[ROLE_PERMISSIONS_MAX];
 };
 
-/* An identity as the cluster stores it.  It authenticates with a random secret, with a password
- * (such an identity is called a user), or with a client certificate. */
+/* An identity, such as a user, as the cluster stores it.  A client proves the identity with a
+ * random secret, a password, or a client certificate.  An identity with a password is called a
+ * user. */
 struct auth_token {
     uint64_t id;       /* The id is never 0. */
     struct slice name; /* The name of the identity.  No two tokens have the same name. */
@@ -135,11 +139,11 @@ struct auth_token {
     bool certificate;
     /* The SHA-256 of the token's secret.  It is all zeros if `certificate` is true. */
     unsigned char digest[AUTH_DIGEST_SIZE];
-    /* The version number of a user's password, or 0 for an identity without a password.  It starts
-     * at 1, and grows with each new password.
+    /* The version number of the password, if this identity is a user with a password.  It starts at
+     * 1, and grows with each new password.  It is 0 for an identity without a password.
      *
-     * A user's secret is derived from the password and `salt`.  A user may also authenticate with a
-     * client certificate for the user's name. */
+     * A user's secret is derived from the password and `salt`.  Instead of the password, a user may
+     * also present a client certificate for the user's name. */
     uint32_t generation;
     unsigned char salt[AUTH_SALT_SIZE];
     /* When the token expires, in milliseconds since 1970.  0 means that it never expires. */
@@ -171,7 +175,8 @@ bool auth_token_valid(const struct auth_token *token);
 /* Returns the mask for the area `name`, which is "members", "backup", "auth", "operate" or "all".
  * Returns 0 for any other name. */
 uint32_t auth_area_of(struct slice name);
-/* Returns the name of a single area, or "all" for AREA_ALL.  Returns NULL for any other mask. */
+/* `area` is a mask of administrative areas, such as "backup".  Returns the area's name if the mask
+ * has a single area, and "all" for AREA_ALL.  Returns NULL for any other mask. */
 const char *auth_area_name(uint32_t area);
 
 /* ---- what a request needs besides permissions on the keys that it names */

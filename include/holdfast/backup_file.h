@@ -17,8 +17,8 @@ enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 /* Says how far a backup's data has advanced.  `holdfast backup --keep` compares two positions to
  * see whether a new backup makes an old one obsolete. */
 struct backup_position {
-    /* A timeline identifies one sequence of revisions that began with an empty store.  A cluster
-     * that starts again without data repeats the revision numbers, but on a new timeline. */
+    /* The id of the store's history of revisions, which began when the store was empty.  A cluster
+     * that starts again without data repeats the revision numbers, but has a new id. */
     uint64_t timeline;
     uint64_t revision;
 };
@@ -44,8 +44,9 @@ struct backup_file {
 /* Verifies the whole file, and opens it.  `path` must stay valid while *out is in use.  On failure,
  * out->message explains the error, which is one of these:
  *   ERR_CORRUPT  the file is damaged, or is not a backup
- *   ERR_FOREIGN  it is a snapshot of etcd, an export, compressed, or from another version
- *   ERR_IO       it cannot be read */
+ *   ERR_FOREIGN  the file is an etcd snapshot or an export, is compressed, or is from another
+ *                version of Holdfast
+ *   ERR_IO       the file cannot be read */
 MUST_CHECK enum err backup_file_open(const char *path, struct backup_file *out);
 /* Call this even if backup_file_open has failed. */
 void backup_file_close(struct backup_file *backup);
@@ -57,9 +58,9 @@ int backup_file_fail(const struct backup_file *backup, enum err err);
  * NULL if they are valid, and otherwise a text that describes the fault. */
 const char *backup_file_check_index(uint64_t index, uint64_t term);
 
-/* Reads the backup's position (see struct backup_position) from the beginning of the file, without
- * verifying the rest.  Returns false if the file cannot be read, or does not begin like a backup in
- * a format that this program knows. */
+/* Reads the backup's revision, and the id of the history that the revision belongs to, from the
+ * beginning of the file.  Does not verify the rest of the file.  Returns false if the file cannot
+ * be read, or does not begin like a backup in a known format. */
 bool backup_file_read_position(const char *path, struct backup_position *out);
 /* Returns true unless the file is absent, or is certainly not a backup made by any release of
  * Holdfast.  So it also returns true for a damaged backup, and for a file that this user may not

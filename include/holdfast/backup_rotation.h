@@ -1,14 +1,16 @@
 /* backup_rotation.h - decides which old backups `holdfast backup --keep` may delete after it has
  * made a new one.  It does no I/O.
  *
- * Age alone is not enough.  A cluster that has lost all its disks starts again empty, and a week of
- * its daily backups would push out every backup that has data.  So an old backup may be deleted
- * only if the new one continues its history: both are on the same timeline, and the old revision is
- * not higher than the new one.
+ * Deleting by age alone would be unsafe.  A cluster that has lost all its disks starts again empty,
+ * and a week of its daily backups would push out every backup that has data.
  *
- * A timeline is the id of one sequence of revisions.  A cluster that begins empty gets a new
- * timeline.  A restored or recovered cluster keeps the timeline of the old cluster and skips to a
- * higher revision, so its backups do replace the old cluster's. */
+ * So each backup has a *timeline*, the id of one sequence of revisions.  An old backup may be
+ * deleted only if the new backup continues its history: both have the same timeline, and the old
+ * backup's revision is not higher than the new backup's.
+ *
+ * A cluster that begins empty gets a new timeline.  A restored or recovered cluster keeps the old
+ * cluster's timeline and skips to a higher revision, so its backups do replace those of the old
+ * cluster. */
 #ifndef HOLDFAST_BACKUP_ROTATION_H
 #define HOLDFAST_BACKUP_ROTATION_H
 
@@ -26,8 +28,9 @@ enum backup_fate {
     BACKUP_UNREADABLE,
 };
 
-/* Returns BACKUP_EXPIRED if the backup at `newest` continues the history of the one at `old`, so
- * that the old one is no longer needed.  Otherwise returns the reason to protect the old one. */
+/* Compares two backups by the point in the cluster's history at which each was taken.  Returns
+ * BACKUP_EXPIRED if `newest` continues the history of `old`, so that the old backup is no longer
+ * needed.  Otherwise returns the reason to keep the old backup. */
 enum backup_fate backup_rotation_compare(struct backup_position old, struct backup_position newest);
 
 /* Sets fates[i] for each of the `n` backups, which must be sorted by name with the newest first.

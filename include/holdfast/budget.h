@@ -1,22 +1,24 @@
 /* budget.h - shares a limited resource, such as memory or watches, among clients, so that no client
  * can use it up for the others.
  *
- * Up to the limit, any client gets what it asks for.  Beyond the limit there is an overdraft of a
- * third of the limit.  Only a client that holds at most half as much as the largest holder may use
- * the overdraft.  The largest holder then has to give up the excess.  With a limit of 100:
+ * While the total stays within the limit, any client gets what it asks for.  The total may also
+ * exceed the limit by up to a third, called the overdraft.  A client may use the overdraft only if
+ * it would hold at most half as much as the largest holder.  The largest holder then has to give up
+ * the excess.  With a limit of 100:
  *
- *     A asks for 100   granted
- *     A asks for 1     refused
- *     B asks for 30    granted from the overdraft; A must give up 30
- *     B asks for 30    refused, because 60 is more than half of A's 70
+ *       A asks for 100   granted
+ *       A asks for 1     refused
+ *       B asks for 30    granted from the overdraft; A must give up 30
+ *       B asks for 30    refused, because 60 is more than half of A's 70
  *
  * Authenticated clients ("identities") and anonymous clients are in separate pools, and the rule
- * applies within each pool.  Identities may use the whole limit.  Anonymous clients share what the
- * identities leave, but at least an eighth of the limit.  See docs/internals/FAIRNESS.md.
+ * above applies within each pool.  The authenticated clients may use the whole limit.  The
+ * anonymous clients share what is left, but get at least an eighth of the limit.  See
+ * docs/internals/FAIRNESS.md.
  *
- * A budget only counts; the caller refuses requests and evicts clients.  All functions are
- * thread-safe and deterministic.  A budget of which nothing is held owns no memory, so it needs no
- * destructor. */
+ * A budget only counts.  Refusing requests and evicting clients is up to the caller.  All functions
+ * are thread-safe and deterministic.  A budget owns no memory while no client holds anything, so it
+ * needs no destructor. */
 #ifndef HOLDFAST_BUDGET_H
 #define HOLDFAST_BUDGET_H
 
@@ -28,11 +30,15 @@
 /* The caller identifies each client by an arbitrary 64-bit number.  This bit is set in the number
  * of an authenticated client, and clear in that of an anonymous one. */
 #define CLIENT_IDENTITY (UINT64_C(1) << 63)
-/* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.  The total
- * can reach 1.5 times the limit: authenticated clients may hold the whole limit, anonymous clients
- * another eighth, and each group may exceed its share by a third.  Anonymous clients may have taken
- * more than an eighth before the authenticated clients arrived.  The total can then exceed
- * `ceiling` until those anonymous clients are evicted. */
+/* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.
+ *
+ * The total can reach 1.5 times the limit.  Authenticated clients may hold the whole limit, and
+ * anonymous clients another eighth of it.  Each group may also exceed its share by a third, and 9/8
+ * * 4/3 = 1.5.
+ *
+ * There is one exception.  Anonymous clients may have taken more than an eighth before the
+ * authenticated clients arrived.  The total can then exceed `ceiling` until the anonymous clients
+ * are evicted. */
 #define BUDGET_BELOW(ceiling) ((ceiling) / 3 * 2)
 
 struct budget {
@@ -41,9 +47,9 @@ struct budget {
     RB_HEAD(budget_clients, budget_holder) clients;
     struct budget_pool {
         uint64_t used;
-        /* True if a client that holds little has asked for an amount that would take the pool over
-         * its limit.  The client that holds the most must then give some up.  Cleared when the pool
-         * is within its limit again. */
+        /* True if a client with a small share of the pool has asked for an amount that would take
+         * the pool over its limit.  The client with the largest share must then release part of it.
+         * Cleared when the pool is within its limit again. */
         bool contested;
         RB_HEAD(budget_amounts, budget_holder) amounts;
     } identities, anonymous;
@@ -64,10 +70,12 @@ struct budget_victim {
     /* How much must be freed now to get back to the limit.  0 if nothing needs to be freed. */
     uint64_t excess;
 };
-/* Returns the client that the caller should evict first, and how much that client holds.  While
- * anonymous clients together hold more than their guaranteed eighth of the limit, the victim is the
- * largest of them.  Otherwise it is the largest authenticated client.  As an exception, if the
- * authenticated clients have overdrawn the limit, the victim is always one of them. */
+/* Returns the client that the caller should evict first, and how much that client holds.
+ *
+ * The victim is normally the authenticated client that holds the most.  It is the largest anonymous
+ * client instead if two conditions hold: the anonymous clients together hold more than their
+ * guaranteed share (an eighth of the limit), and the authenticated clients have not overdrawn the
+ * limit. */
 struct budget_victim budget_victim(struct budget *budget);
 
 #endif

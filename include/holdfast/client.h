@@ -340,8 +340,8 @@ enum holdfast_op_type {
      * deleted. */
     HOLDFAST_OP_POP,
     HOLDFAST_OP_TOUCH, /* Restarts the key's time to live at `ttl_ms`, as holdfast_touch does. */
-    /* Like HOLDFAST_OP_ADD, but fails if the sum is outside `extras->min` and `extras->max`.  Its
-     * result has the type HOLDFAST_OP_ADD. */
+    /* Like HOLDFAST_OP_ADD, but fails if the sum is below `extras->min` or above `extras->max`.
+     * Its result has the type HOLDFAST_OP_ADD. */
     HOLDFAST_OP_ADD_WITHIN,
     /* Deletes every key.  The operation's `key` must be empty.  Its result has the type
      * HOLDFAST_OP_DELETE_PREFIX. */
@@ -353,9 +353,9 @@ struct holdfast_op_result {
     /* For a get or a pop, true if a key was found.  For a delete, true if the key existed.  Always
      * false for a delete by prefix, and always true for the other types. */
     bool ok;
-    /* For a get or a pop, the key that was found.  For an add, the key with its new value.  Other
-     * writes return the key and its revision, and a list or a delete by prefix returns its prefix
-     * as `kv.key`. */
+    /* For a get or a pop, `kv` is the key that was found.  For an add, it is the key with its new
+     * value.  For other writes, it holds the key and its revision.  For a list or a delete by
+     * prefix, `kv.key` is the prefix. */
     struct holdfast_kv kv;
     uint64_t deleted; /* The number of keys that a delete or a delete by prefix removed. */
     bool created;     /* True if a set, an add or an append created the key. */
@@ -409,7 +409,7 @@ struct holdfast_result {
     /* The base URL of the node that this result came from, or else of the last node that was
      * tried. */
     const char *node;
-    const char *leader; /* The base URL of the leader, according to `node`. */
+    const char *leader; /* The base URL of the leader, as reported by the node at the URL `node`. */
 
     /* The revision that a write created, or the revision that a read or a failed condition saw. */
     uint64_t revision;
@@ -446,9 +446,10 @@ struct holdfast_result {
     /* holdfast_history returns `count` changes here, newest first. */
     const struct holdfast_past_change *changes;
     /* The oldest revision that can still be read, and its time ("" if not known).  holdfast_history
-     * sets both fields, and so does any call that fails with HOLDFAST_COMPACTED.  holdfast_compact
-     * sets them to the oldest revision after the compaction, and sets `count` to the number of
-     * revisions that it discards. */
+     * sets both fields, and so does any call that fails with HOLDFAST_COMPACTED.
+     *
+     * holdfast_compact sets them to the oldest revision that remains after the compaction.  It also
+     * sets `count` to the number of revisions that it discards. */
     uint64_t oldest_revision;
     const char *oldest_time;
     const struct holdfast_reverted *reverted; /* Only holdfast_revert sets this pointer. */
@@ -527,22 +528,24 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
 struct holdfast_op_extras {
     /* The bounds of the sum for HOLDFAST_OP_ADD_WITHIN, as decimal text.  NULL means no bound. */
     const char *min, *max;
-    /* If set, HOLDFAST_OP_POP does not delete the item that it takes from the queue.  It creates a
-     * key of the same name under the prefix `to` instead, called a claim, and later pops skip the
-     * item while the claim exists.  The operation needs `ttl_ms` or `lease`, so that the claim
+    /* If `to` is set, HOLDFAST_OP_POP marks the queue's item as taken instead of deleting it.  The
+     * marker is a key with the item's name under the prefix `to`.  Later pops skip the item while
+     * the marker exists.  The operation must also have `ttl_ms` or `lease`, so that the marker
      * expires. */
     struct holdfast_bytes to;
 };
 
-/* One operation of a batch or a transaction.  Programs pass arrays of this struct, so its size must
- * never change between versions of the library. */
+/* One operation of a batch or a transaction.  Applications pass arrays of this struct, so its size
+ * must never change between versions of the library. */
 struct holdfast_op {
     enum holdfast_op_type type;
     struct holdfast_bytes key;
-    /* For a set or an append, this is the value to write.  For an add, it is the number to add, as
-     * decimal text (empty means 1).  For a list, it is the maximum number of keys, as decimal text
-     * (empty means 1,000).  For a pop with `extras->to`, it is the value of the new key under
-     * `to`. */
+    /* The meaning of `value` depends on the operation:
+     *   - set or append: the value to write.
+     *   - add: the number to add, as decimal text.  Empty means 1.
+     *   - list: the maximum number of keys, as decimal text.  Empty means 1,000.
+     *   - pop with `extras->to`: the value of the key that the pop creates under the prefix `to`.
+     */
     struct holdfast_bytes value;
     /* If true, the whole batch fails unless the key is at `if_revision`.  A condition is not
      * allowed on an operation with a prefix or with `extras`, nor in a transaction. */
@@ -693,8 +696,8 @@ struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_b
 /* Returns the Raft state and counters of one node in `status`.  Set `call->node` to choose the
  * node. */
 struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfast_call *call);
-/* Returns the cluster's members in the result's `members`.  `db` also adds their addresses to the
- * nodes that it knows, unless it was opened with `only_endpoints`. */
+/* Returns the cluster's members in the result's `members`.  The handle `db` also remembers their
+ * addresses for later calls, unless it was opened with `only_endpoints`. */
 struct holdfast_result *holdfast_info(struct holdfast *db, const struct holdfast_call *call);
 
 /* Finds out which key prefixes under `prefix` hold the most bytes and the most keys.  The scan
@@ -734,9 +737,11 @@ struct holdfast_lease_options {
     uint64_t wait_ms;
     struct holdfast_bytes value; /* For a lock, the name that other clients see as its holder. */
     /* Called at most once, on a thread of the library, when the lease is lost.  The library then
-     * stops renewing the lease.  `revoked` is true if the lease has ended or the lock's key is
-     * gone.  It is false if renewals have failed; the application then has at most a quarter of
-     * `ttl_ms` to stop its work.  The callback must not close the lease.  `lost` may be NULL. */
+     * stops renewing the lease.  The callback must not close the lease.  `lost` may be NULL.
+     *
+     * `revoked` is true if the lease has already ended, or if the lock's key is gone.  `revoked` is
+     * false if the library could not renew the lease.  In that case, the application has at most a
+     * quarter of `ttl_ms` to stop its work. */
     void (*lost)(void *arg, bool revoked);
     void *arg;
     /* While holdfast_lock waits, it calls this function on the caller's thread, about once a second
@@ -767,7 +772,8 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
  * called after this function has returned. */
 struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease);
 
-/* Returns the id that binds a key to the lease when a put passes it as `holdfast_call.lease`. */
+/* Returns the lease's id.  To bind a key to the lease, pass this id to a put in
+ * `holdfast_call.lease`. */
 const char *holdfast_lease_id(const struct holdfast_lease *lease);
 /* Returns the key that represents the lock in the store, or NULL if the lease holds no lock. */
 const char *holdfast_lease_key(const struct holdfast_lease *lease);
@@ -802,10 +808,10 @@ struct holdfast_change {
     bool synced;
     /* This notification as one line of JSON, in the format of GET /watch. */
     struct holdfast_bytes json;
-    /* Identifies the history that `revision` belongs to.  A cluster that is rebuilt empty issues
-     * the same revisions again, but with another `timeline`.  Save this value in order to resume
-     * the watch later.  It is 0 while the watch is still delivering the keys that existed at its
-     * start. */
+    /* Identifies the history that `revision` belongs to.  If a cluster is rebuilt from scratch, it
+     * reuses the same revision numbers, but has a different `timeline`.  To resume the watch later,
+     * save this value along with `revision`.  It is 0 while the watch is still delivering the keys
+     * that existed at its start. */
     uint64_t timeline;
 };
 

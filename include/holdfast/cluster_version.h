@@ -1,21 +1,24 @@
 /* cluster_version.h - the cluster version, which lets nodes of two Holdfast releases run in one
  * cluster.
  *
- * The cluster version is part of the configuration in the log.  A release supports all versions
- * from the first to its own, and behaves exactly as the cluster's version prescribes.  Only
- * `holdfast upgrade finalize` raises the version.  Until then, the log and the state hold nothing
- * that the previous release cannot read, so every node can go back to that release.
+ * The cluster version is part of the Raft configuration in the log.  Each release supports every
+ * version from CLUSTER_VERSION_FIRST to its own CLUSTER_VERSION_NEWEST, and behaves exactly as the
+ * cluster's current version prescribes.  Only `holdfast upgrade finalize` raises the version.
+ * Until then, the log and the state hold nothing that the previous release cannot read, so every
+ * node can go back to that release.
  *
- * Any feature that affects the result of a log entry must belong to a version.  To add one, first
- * raise CLUSTER_VERSION_NEWEST if that version has already been released.  Then add the feature to
- * the newest version's row in src/wire/command/version_table.c:
+ * Any feature that affects the result of a log entry must belong to a version.  To add a feature,
+ * first raise CLUSTER_VERSION_NEWEST if that version has already been released.  Then add the
+ * feature to the newest version's row in src/wire/command/version_table.c:
  *
- *   - List any new type of command or operation, new field of an operation, or new property
- *     that a guard compares.  A command that uses anything unlisted fails to decode.
- *   - Give a combination of old fields that used to be invalid its own bit in `enum field`.
- *   - For a new form of a command that does not consist of operations, add a command type.
- *   - Make a new limit or rule a member of struct version_rules.  The code that applies it
- *     calls version_rules(statemachine_version(sm)).
+ *   - List each new command type, operation type, field of an operation, or property that a
+ *     guard (a transaction's condition) compares.  Anything unlisted fails to decode.
+ *   - To allow a combination of existing fields that used to be invalid, give the combination
+ *     its own bit in `enum field`.
+ *   - Some commands are not lists of operations.  To give such a command a new form, add a new
+ *     command type.
+ *   - For a new limit or rule, add a member to struct version_rules.  The code that enforces
+ *     the rule reads it from version_rules(statemachine_version(sm)).
  *
  * Request handlers need not check the version.  command_decode computes the version that a command
  * needs, and a write that needs a higher version than the cluster's fails with ERR_NOT_FINALIZED.
@@ -23,8 +26,9 @@
  * which also covers the writes that nodes issue themselves.  Reads need no version, because they do
  * not enter the log.
  *
- * There is no version check for the rows of the state, stored results or frames to peers.  So a new
- * format for any of these may be used only by a new command, or under a new rule. */
+ * Nothing checks the version of the state's rows, of stored results, or of messages to peers.  So a
+ * new format for any of these may be used only by a new command, or when a new member of struct
+ * version_rules allows it. */
 #ifndef HOLDFAST_CLUSTER_VERSION_H
 #define HOLDFAST_CLUSTER_VERSION_H
 
@@ -34,8 +38,8 @@
 /* Version 1 was used during development and never released.  No program supports it. */
 enum { CLUSTER_VERSION_FIRST = 2, CLUSTER_VERSION_NEWEST = 2 };
 
-/* Returns CLUSTER_VERSION_NEWEST.  Upgrade tests replace this function at link time to simulate the
- * next release, which also supports COMMAND_NEXT. */
+/* Returns CLUSTER_VERSION_NEWEST.  Upgrade tests replace this function at link time, to simulate a
+ * future release that supports the test-only command type COMMAND_NEXT. */
 uint16_t cluster_version_supported(void);
 
 /* The limits and rules that can differ between cluster versions.  Each version states all of them,

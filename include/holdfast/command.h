@@ -26,8 +26,8 @@
 
 enum command_type {
     COMMAND_PROGRAM = 1, /* Runs a list of operations on keys as one atomic transaction. */
-    /* Publishes a member's name and addresses.  This command is never preceded by the optional
-     * header (command_header.h). */
+    /* Publishes a member's name and addresses.  Unlike most commands, it never has a header with
+     * the requester's identity or an idempotency key (command_header.h). */
     COMMAND_ANNOUNCE = 2,
     COMMAND_SET_ROLE = 3,
     COMMAND_DELETE_ROLE = 4,
@@ -44,22 +44,23 @@ enum command_type {
      * cannot have an idempotency key. */
     COMMAND_KEEP_LEASE = 12,
     COMMAND_EDIT_AUTH = 13, /* Makes one change to users or roles (struct auth_edit). */
-    /* Records that a lease is being renewed in this term.  Keepalives are not logged, so a later
-     * leader would assume that the lease had none in this term, and would end it too early.  The
-     * leader therefore logs this command before it answers the lease's first keepalive of the
-     * term. */
+    /* Records that a lease is being kept alive in this term.  Keepalives themselves are not logged.
+     * Without this record, a later leader would assume that the lease got no keepalives in this
+     * term, and would end it too early.  So the leader logs this command before it answers the
+     * lease's first keepalive of the term. */
     COMMAND_RENEW_LEASE = 14,
     COMMAND_UNUSED = 15,          /* No command has this number. */
     COMMAND_BACKUP_VERIFIED = 16, /* Records the time at which a client has verified a backup. */
-    /* Raises the revision after `holdfast recover`, above any revision that clients of the lost
-     * cluster can have seen. */
+    /* Raises the revision after `holdfast recover`.  The new revision is higher than any that
+     * clients can have seen before the recovery. */
     COMMAND_JUMP = 17,
     COMMAND_IMPORT = 18, /* Applies one step of an import from etcd (struct import_step). */
-    /* Sets the two limits on space: the quota and the charge limit.  Each write is charged for the
-     * disk space that it may need, and the charge limit caps the running total of those charges. */
+    /* Sets the two limits on space.  The quota caps the size of the current keys and values.  The
+     * charge limit protects the disks: each write is "charged" the most disk space that it may
+     * need, and the running total of those charges must stay within the limit. */
     COMMAND_LIMITS = 19,
     /* Advances the lease clock, which counts the total time during which the cluster has had a
-     * leader.  A new leader uses that clock to continue the leases' countdowns. */
+     * leader.  A new leader uses that clock to work out how much time each lease has left. */
     COMMAND_LEASE_TIME = 20,
     COMMAND_TYPES,
     /* Upgrade tests use this type to simulate a command from a future release.  Only test builds
@@ -86,30 +87,33 @@ struct blob *command_encode_jump(uint64_t min_revision);
 /* A decoded command.  Fields that its type does not use are zero. */
 struct command {
     enum command_type type;
-    uint16_t version; /* The lowest cluster version under which this command may be logged. */
-    /* The id of the token whose permissions the command is checked against, or 0 for none. */
+    /* The lowest cluster version (the feature level that all members use) at which this command may
+     * be written to the log. */
+    uint16_t version;
+    /* The id of the token with whose permissions the command runs, or 0 if it has no token. */
     uint64_t as;
-    /* The password generation (the number of passwords so far) of the user `as`, when a node
-     * accepted the command.  If the password changes before the entry is applied, the command is
-     * refused. */
+    /* The version number of the password of the user `as`, at the time when a node accepted the
+     * command.  Each new password raises that number.  If the password changes before the entry is
+     * applied, the command is refused. */
     uint32_t generation;
     /* True if a node itself, or the holder of its root token, issued the command.  Such a command
      * needs no permission. */
     bool vouched;
-    /* A COMMAND_PROGRAM has `n` operations in `ops`, the array that was passed to
-     * command_decode. */
+    /* For a COMMAND_PROGRAM (a batch or transaction), `ops` holds its `n` operations.  `ops` is the
+     * array that the caller passed to command_decode. */
     uint32_t n;
     struct kv_op *ops;
     struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
     uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
     uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */
-    /* A COMMAND_LEASE_TIME advances the lease clock (see that command) by `elapsed_ms`.  It also
-     * starts the countdown of the new leases that were granted up to the log index
-     * `granted_up_to`. */
+    /* The arguments of a COMMAND_LEASE_TIME.  That command adds `elapsed_ms` to the lease clock,
+     * which counts the time during which the cluster has had a leader.  It also starts the
+     * countdown of the new leases that were granted up to the log index `granted_up_to`. */
     raft_index granted_up_to;
     uint64_t elapsed_ms;
-    /* The two limits that a COMMAND_LIMITS sets, in bytes.  `charge_limit` says how far writes may
-     * grow the members' files. */
+    /* The two limits that a COMMAND_LIMITS sets, in bytes.  `charge_limit` caps the running total
+     * of the disk space that writes may need.  `quota` caps the size of the current keys and
+     * values. */
     uint64_t charge_limit, quota;
     struct import_step import;
     /* A COMMAND_SET_LEASE fills all of `lease`, a COMMAND_END_LEASE fills `id` and `granted`, and
@@ -119,24 +123,25 @@ struct command {
     bool if_unused; /* If set, a COMMAND_END_LEASE fails while the lease has keys. */
     struct idempotency idempotency; /* All zero if the command's header has no idempotency data. */
     /* The role or token that the command affects.  In a delete command, `subject` is the role's
-     * name or the token's id.  In a set or edit command, `subject` is the whole body, already
-     * validated, so role_decode, token_decode or edit_decode cannot fail on it. */
+     * name or the token's id.  In a set or edit command, it is the command's whole encoded body.
+     * That body is already validated, so role_decode, token_decode or edit_decode cannot fail on
+     * it. */
     struct slice subject;
 };
 
-/* Decodes a command.  The operations of a COMMAND_PROGRAM (a batch or transaction) go into `ops`,
- * an array of PROGRAM_OPS_MAX elements.  `ops` may be NULL, and a COMMAND_PROGRAM then counts as
- * invalid.
+/* Decodes a command.  For a batch or transaction (COMMAND_PROGRAM), the operations are stored in
+ * `ops`, an array of PROGRAM_OPS_MAX elements.  If `ops` is NULL, batches and transactions are
+ * rejected as invalid.
  *
  * Returns ERR_CORRUPT if the command is invalid, or needs a cluster version that this build does
  * not support. */
 MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct command *out);
-/* Like command_decode, for the payload of a log entry.  Returns false if the command is invalid, or
- * is a keepalive, which never belongs in the log. */
+/* Like command_decode, for the payload of a log entry.  Returns false if the command is invalid.  A
+ * lease keepalive counts as invalid here, because keepalives are never written to the log. */
 bool command_decode_entry(struct slice bytes, struct kv_op *ops, struct command *out);
-/* Returns true if the command can be served as a read, without the log.  It must be a transaction
- * (COMMAND_PROGRAM) with no write in any branch, and with no idempotency data in its header.  Only
- * the first bytes are examined, so the command may still be invalid. */
+/* Returns true if the command can be served as a read, without a log entry.  That is so for a
+ * transaction (COMMAND_PROGRAM) that has no write in any branch, and no idempotency data in its
+ * header.  Only the first bytes are examined, so the command may still be invalid. */
 bool command_is_readonly(struct slice command);
 
 #endif

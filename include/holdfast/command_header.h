@@ -9,13 +9,12 @@
 #include <holdfast/command_idempotency.h>
 #include <holdfast/slice.h>
 
-/* Returns a copy of the command with the requester's token id in its header.  When the entry is
- * applied, each node checks the command against that token's permissions.  `generation` is the
- * version number of the user's password.  The command is refused if the password has changed by the
- * time it is applied.
+/* Returns a copy of the command with the requester's token id in its header.  The copy may be
+ * larger than COMMAND_SIZE_MAX.
  *
- * Token 0 means that a node itself vouches for the command, so it is applied without a check of
- * permissions.  The copy may be larger than COMMAND_SIZE_MAX. */
+ * When the entry is applied, each node checks the command against that token's permissions.  It
+ * also refuses the command if the user's password no longer has the version number `generation`.
+ * Token 0 skips the check of permissions, and means that a node itself vouches for the command. */
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
 /* Returns the command without its header.  If it has no valid header, returns the whole command. */
 struct slice command_body(struct slice command);

@@ -12,8 +12,8 @@
 #include <holdfast/slice.h>
 
 struct idempotency {
-    /* The client's idempotency key for this write.  It may be empty if the client only sends the
-     * list `done`. */
+    /* The client's idempotency key for this write.  It may be empty if the client only wants to
+     * report finished writes in `done`. */
     struct slice key;
     /* Idempotency keys of earlier writes, separated by spaces.  The client has received their
      * results, so the cluster may drop them. */
@@ -54,11 +54,12 @@ struct idempotency_row {
     struct slice result; /* The encoded result of the write, for result_decode. */
 };
 
-/* The clock by which stored results expire.  It adds up the time between log entries of the same
- * term, so that a new leader with a different wall clock cannot expire results early. */
+/* The clock by which the stored results of idempotent writes expire.  It advances by the difference
+ * between the time stamps of log entries, but only within one term.  So a new leader with a
+ * different wall clock cannot expire results early. */
 struct idempotency_clock {
-    /* The clock's reading, `elapsed_ms`, as of one log entry.  `term` and `stamp_ms` are the term
-     * and the wall-clock time of that entry. */
+    /* `elapsed_ms` is the clock's value at a certain log entry.  `term` is that entry's term, and
+     * `stamp_ms` is its wall-clock time. */
     uint64_t elapsed_ms;
     raft_term term;
     uint64_t stamp_ms;

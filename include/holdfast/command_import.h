@@ -13,8 +13,8 @@
 
 enum import_action {
     /* Starts an import session.  From then on, clients cannot access keys, and steps of earlier
-     * sessions are refused.  `revision` is etcd's current revision.  If it is 0, the step only
-     * takes over an import that is already under way. */
+     * sessions are refused.  `revision` is etcd's current revision.  With a `revision` of 0, the
+     * new session does not start a new import, but takes over one that is already under way. */
     IMPORT_BEGIN = 1,
     /* Deletes up to IMPORT_ITEMS_MAX keys.  The importer repeats this step to empty the store. */
     IMPORT_CLEAR,
@@ -22,11 +22,12 @@ enum import_action {
      * from etcd, which must not exceed the step's `revision`.  Afterwards, revisions before
      * `revision` cannot be read. */
     IMPORT_LOAD,
-    /* Declares that the store's keys now match etcd's keys at `revision`.  Then applies the step's
-     * changes, which belong to the following revisions, in order. */
+    /* Declares that the keys imported so far match etcd's keys at `revision`.  Then applies the
+     * changes in this import step, which belong to the revisions after `revision`, in order. */
     IMPORT_APPEND,
-    /* Marks every lease so that it ends when its last key is gone.  IMPORT_SET_LEASES then restores
-     * the leases that still exist in etcd. */
+    /* Turns every lease into a placeholder, which ends when its last key is gone.  The importer
+     * then sends IMPORT_SET_LEASES, which makes the leases that still exist in etcd ordinary leases
+     * again. */
     IMPORT_RESET_LEASES,
     IMPORT_SET_LEASES,
     /* Ends the import session and admits clients again.  Fails unless the store is empty or its
@@ -51,10 +52,11 @@ bool import_step_decode(struct slice bytes, struct import_step *out);
 void import_add_lease(struct kv_page *leases, const struct lease_info *lease);
 /* Removes the first lease from `leases`.  Returns false if no valid lease is left. */
 bool import_next_lease(struct slice *leases, struct lease_info *out);
-/* Returns a hash of one key with its metadata and its value.  The value is represented by
- * `value_checksum`, and `item->value` is ignored.  To verify an import, the importer sums these
- * hashes (modulo 2^64) once over etcd's keys and once over the imported keys, and compares the
- * sums. */
+/* Returns a hash of one key with its metadata and its value.  The hash uses `value_checksum` in
+ * place of the value, and ignores `item->value`.
+ *
+ * To verify an import, the importer adds up these hashes (modulo 2^64) for all keys in etcd, does
+ * the same for all imported keys, and compares the two sums. */
 uint64_t import_digest(const struct kv_item *item, uint64_t value_checksum);
 
 #endif

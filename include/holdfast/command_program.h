@@ -1,14 +1,16 @@
-/* command_program.h - transactions on keys.  Every write of keys through either API becomes a
- * *program*: a flat list of operations, some of which skip those that follow.  "If a = 1 then
- * set b else get b" becomes
+/* command_program.h - transactions on keys.
  *
- *     0  KV_GUARD a = 1, skip 2
- *     1  KV_SET b
- *     2  KV_SKIP 1
- *     3  KV_GET b
+ * Every write of keys, through the REST API or etcd's API, is encoded as a transaction, which the
+ * code calls a "program".  A program is a flat list of operations, and it branches by skipping
+ * operations.  For example, "if a = 1 then set b else get b" becomes:
  *
- * A program is atomic.  Guards see the state before the program, and all other operations see
- * the effects of the earlier ones. */
+ *   0  KV_GUARD a = 1, skip 2     unless a = 1, skip the next two operations
+ *   1  KV_SET b
+ *   2  KV_SKIP 1                  skip the "else" branch
+ *   3  KV_GET b
+ *
+ * A program is atomic.  A KV_GUARD sees the state as it was before the program began.  Every other
+ * operation sees the effects of the operations before it. */
 #ifndef HOLDFAST_COMMAND_PROGRAM_H
 #define HOLDFAST_COMMAND_PROGRAM_H
 
@@ -23,35 +25,39 @@ enum kv_op_type {
     /* Tests a condition on each key that the operation covers.  If the test fails for any key, the
      * next `skip` operations are skipped. */
     KV_GUARD = 5,
-    /* Always skips the next `skip` operations.  The result of any skipped operation also has this
-     * type. */
+    /* Always skips the next `skip` operations.  KV_SKIP is also the result type of every operation
+     * that was skipped. */
     KV_SKIP = 6,
     /* Restores keys to their values at the revision `as_of`.  A revert must be the only operation
      * of its transaction. */
     KV_REVERT = 7,
-    KV_IMPORT = 8, /* This is not an operation, but the type of the result of an import step. */
-    /* Adds an item to a queue.  The new key is the prefix in `key`, followed by the new revision
-     * and the index of this operation. */
+    /* This is not an operation.  It is the result type of a command that imports keys from etcd. */
+    KV_IMPORT = 8,
+    /* Adds an item to a queue, which is a set of keys with a common prefix.  The field `key` holds
+     * that prefix.  The item's key is the prefix, followed by the transaction's revision and by
+     * this operation's index in the transaction. */
     KV_APPEND = 9,
     /* Takes an item from a queue: deletes and returns the first key with the prefix in `key`.  If
-     * `to` is set, the item is not deleted, but marked as taken by a leased key under the prefix
-     * `to`. */
+     * `to` is set, the item is not deleted.  Instead, the operation marks the item as taken, by
+     * creating a key with a lease under the prefix `to`. */
     KV_POP = 10,
-    /* Restarts the time to live of a key, with `ttl_ms`.  Creates no new revision. */
+    /* Restarts a key's expiry, so that the key expires after `ttl_ms`.  This creates no new
+     * revision. */
     KV_TOUCH = 11,
 };
 /* KV_APPEND builds a new key by adding a suffix such as "00000000000000000064-00002" to a prefix.
  * This is the length of the suffix. */
 enum { APPEND_SUFFIX_SIZE = 26 };
 
-/* What a revert does with a key that has changed since the target revision.  A key is skipped if it
- * had a lease at that revision, or has one now. */
+/* What a revert does with a key that has changed since the revision that is being restored.  A key
+ * is skipped if it had a lease at that revision, or has one now. */
 enum revert_action { REVERT_PUT = 1, REVERT_DELETE, REVERT_SKIP };
 
 enum kv_scope {
     SCOPE_KEY = 0,
     SCOPE_PREFIX = 1, /* All keys that begin with `key`.  The prefix may be empty. */
-    SCOPE_RANGE = 2,  /* All keys from `key` up to `end`.  An empty `key` means no lower bound. */
+    /* All keys from `key` up to, but not including, `end`.  An empty `key` means no lower bound. */
+    SCOPE_RANGE = 2,
 };
 
 /* A set, add, delete, touch or get of a single key may have a condition.  If the condition does not
@@ -98,13 +104,13 @@ struct kv_op {
     union {
         /* With SCOPE_RANGE, the first key after the range.  Empty means no upper bound. */
         struct slice end;
-        /* If this prefix is not empty, a KV_POP claims an item instead of removing it from the
-         * queue.  The pop picks the first unclaimed item, and records the claim by creating a key
-         * under this prefix. */
+        /* If this prefix is not empty, a KV_POP leaves the item in the queue and only marks it as
+         * taken.  The pop picks the first item that is not yet taken, and marks it by creating a
+         * key under this prefix. */
         struct slice to;
     };
-    /* The value to store, or the operand of a guard with ASPECT_VALUE.  At most VALUE_SIZE_MAX
-     * bytes. */
+    /* The value to store.  For a KV_GUARD that tests a key's value (ASPECT_VALUE), the value to
+     * compare with.  At most VALUE_SIZE_MAX bytes. */
     struct slice value;
     /* The meaning of `number` depends on the type:
      *
@@ -114,19 +120,21 @@ struct kv_op {
      *               unused if `deferrable` is set */
     uint64_t number;
     enum kv_condition condition;
-    /* The revision that CONDITION_REVISION expects.
+    /* For CONDITION_REVISION, the revision that the key is expected to have.
      *
-     * For a KV_REVERT, this is 0 or a revision such as that of an earlier dry run.  If it is not 0
-     * and an affected key has changed since then, the revert fails with ERR_CONDITION_FAILED. */
+     * A KV_REVERT fails with ERR_CONDITION_FAILED if a key that it would restore has changed after
+     * this revision.  A client can pass the revision of an earlier dry run, for example.  0 turns
+     * this check off. */
     uint64_t revision;
 
     /* The id of the lease to attach the key to, or 0 for none.  KV_ADD uses the lease only if it
-     * creates the key.  A KV_POP that claims an item instead of deleting it requires a lease, and
-     * attaches the claim to it. */
+     * creates the key.  A KV_POP with `to` set requires a lease.  That pop creates a key that marks
+     * the item as taken, and attaches this key to the lease. */
     uint64_t lease;
     /* If `ttl_ms` is not 0, the operation creates a lease for this key alone, with the id `lease`
-     * and this time to live.  If it is 0, a lease that `lease` names must already exist.  KV_TOUCH
-     * uses `ttl_ms` without `lease`. */
+     * and this time to live.  If `ttl_ms` is 0, `lease` must be 0 or the id of an existing lease.
+     * KV_TOUCH is an exception: it takes the key's new time to live from `ttl_ms`, and does not use
+     * `lease`. */
     uint64_t ttl_ms;
     /* If set, the key keeps its current value or its current lease.  `keep_value` requires
      * CONDITION_EXISTS. */
@@ -137,9 +145,10 @@ struct kv_op {
     bool has_min, has_max;
     int64_t min, max;
 
-    /* If set, a KV_GET may return a position in the history instead of the items.  The requester
-     * then reads the items itself, at that position.  A deferrable get of a prefix or range always
-     * returns a position.  A deferrable get has no size limit, and cannot have a condition. */
+    /* If set, a KV_GET may be deferred.  Instead of keys and values, it then returns a point in the
+     * change history, and the requester reads the data itself as of that point.  A deferrable get
+     * of a prefix or range is always deferred.  A deferrable get has no size limit, and cannot have
+     * a condition. */
     bool deferrable;
     /* For a KV_REVERT, the revision to restore, which must not be 0.  For a `deferrable` KV_GET,
      * the past revision to read at, or 0 to read the current state. */
@@ -175,12 +184,13 @@ static inline bool kv_op_overlaps_claims(const struct kv_op *op)
 /* Encodes up to PROGRAM_OPS_MAX operations.  Returns NULL if there are more, if an operation is
  * invalid, or if the command would exceed COMMAND_SIZE_MAX. */
 struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
-/* Encodes an if-then-else transaction.  `ops` holds `n_if` guards, then `n_then` operations to
- * apply if all guards hold, then `n_else` operations to apply otherwise.  The total is at most
- * BATCH_OPS_MAX.
+/* Encodes an if-then-else transaction.  `ops` holds `n_if` guards (conditions), then `n_then`
+ * operations to apply if all guards hold, then `n_else` operations to apply otherwise.  The total
+ * is at most BATCH_OPS_MAX.
  *
- * The function sets each guard's `skip`, and always inserts a KV_SKIP at index n_if + n_then.
- * Returns NULL like command_encode_program. */
+ * The function adds the jumps: it sets each guard's `skip` to lead to the "else" branch, and always
+ * inserts a KV_SKIP at index n_if + n_then to jump over that branch.  Returns NULL if an operation
+ * is invalid or the command is too large. */
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
 

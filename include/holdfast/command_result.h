@@ -17,27 +17,28 @@
 
 /* The result of one operation.  Fields that its `type` does not use are zero.
  *
- * A lease grant and a keepalive both return a result with the type KV_SET, which is encoded like
- * any other KV_SET result.  Their fields therefore share unions with the fields of a KV_SET. */
+ * Granting or renewing a lease has no result type of its own.  Both return a KV_SET result, and use
+ * the KV_SET encoding.  That is why their fields share unions with the fields of an ordinary
+ * KV_SET. */
 struct kv_result {
     enum kv_op_type type;
     bool holds; /* True if the comparison of a KV_GUARD held. */
     /* True if the key (or the lease, role or token) did not exist before this KV_SET or KV_ADD. */
     bool created;
     bool more; /* True if a KV_GET reached its limit, and the range has further keys. */
-    /* True if a KV_GET has put off its read.  It then returns no items, and the requester must read
-     * them itself at `view`, a position in the history. */
+    /* True if a KV_GET has not read its keys, and so returns no items.  The requester must then
+     * read the keys itself, as of the point in the history that the field `view` names. */
     bool deferred;
-    /* Set by a step of an import from etcd.  True if the keys are now an exact copy of those in the
-     * etcd cluster. */
+    /* Set by a step of an import from etcd.  True if this store's keys are now an exact copy of
+     * etcd's keys. */
     bool exact;
 
-    /* After a KV_SET, KV_ADD or KV_TOUCH, `revision`, `create_revision` and `version` are those of
-     * the key. */
+    /* After a KV_SET, KV_ADD or KV_TOUCH, the fields `revision`, `create_revision` and `version`
+     * describe the key that was written. */
     union {
         uint64_t revision;
-        /* A COMMAND_SET_LEASE returns the id of the granted lease.  For a retry, that is the id of
-         * the first attempt, and not the id in the command. */
+        /* A COMMAND_SET_LEASE returns the id of the granted lease.  If the command is a retry, this
+         * is the id that the first attempt was granted, not the id in the retried command. */
         uint64_t lease_id;
         uint64_t remaining_ms; /* A COMMAND_KEEP_LEASE returns the time until the lease expires. */
     };
@@ -57,14 +58,15 @@ struct kv_result {
      * value. */
     uint64_t copied_bytes;
 
-    /* After a step of an import from etcd, `digest` is the sum of import_digest over all keys in
-     * the cluster, and `n_keys_and_leases` is the number of keys plus the number of leases. */
+    /* After a step of an import from etcd, the importer can verify the data with these two fields.
+     * `digest` is the sum of the hashes (import_digest) of all keys in the cluster.
+     * `n_keys_and_leases` is the number of keys plus the number of leases. */
     uint64_t digest, n_keys_and_leases;
     /* For a KV_TOUCH, the id of the key's lease, whose time to live the state machine must restart.
      * This field is left out when the result is encoded. */
     uint64_t touched_lease;
-    /* If `deferred` is set, the requester must read the keys itself, as of this position in the
-     * history of changes. */
+    /* If a KV_GET has set `deferred`, it returns no items.  The requester must then read the keys
+     * itself, at this point in the history (a revision and a change within it). */
     struct kv_position view;
     /* The bytes that the operation returns.  All results of a command together have at most
      * BATCH_RESULT_MAX bytes.
@@ -72,8 +74,8 @@ struct kv_result {
      *   KV_ADD     the sum, as decimal text
      *   KV_GET     the items that were found; read them with kv_items_next
      *   KV_APPEND  one item, with the new key but without its value
-     *   KV_POP     if the pop created a key to claim the item, that key without its value;
-     *              then the item that was taken
+     *   KV_POP     the item taken from the queue.  If the pop created a key to mark the item as
+     *              claimed (kv_op.to), that key comes first, without its value.
      *   KV_REVERT  the first few affected keys for each enum revert_action; read them with
      *              revert_next_key */
     struct slice value;
@@ -86,18 +88,20 @@ void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action a
 bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *action);
 
 struct command_result {
-    /* OK, or the reason why the command changed nothing.  result_err_valid in command_result.c
-     * lists the errors that can be encoded.  ERR_NO_SPACE means that the command's data does not
-     * fit.  ERR_IDEMPOTENCY_FULL means that there is no room to store the result under the
-     * command's idempotency key. */
+    /* OK, or the reason why the command changed nothing.  ERR_NO_SPACE means that the command's
+     * data exceeds the quota or the allocated disk space.  ERR_IDEMPOTENCY_FULL means that there is
+     * no room to store the result under the command's idempotency key.
+     *
+     * Only the errors that result_err_valid (command_result.c) accepts can be encoded in a
+     * result. */
     enum err err;
     /* If the write did not fit into the disk space that the members have allocated, this is the
      * minimum number of bytes that the write needs.  The leader can then ask for more space and
      * retry.  This field is not part of the encoded result. */
     uint64_t needed_bytes;
-    /* If `err` is ERR_OVERLOADED, the write needed more than the cost class in its log entry
-     * allows.  The leader must then propose the write again with this class.  This field is not
-     * encoded. */
+    /* Each log entry has a cost class, which limits how much its write may read or return.  If
+     * `err` is ERR_OVERLOADED, the write has exceeded that limit, and the leader must propose it
+     * again with the class `cost`.  This field is not part of the encoded result. */
     enum write_cost cost;
     uint64_t revision; /* The revision of the store after the command. */
     raft_index index;  /* The index and the term of the command's log entry. */
@@ -112,9 +116,10 @@ struct command_result {
      * the key is absent. */
     uint64_t failed_revision;
     /* The number of `results`.  A successful transaction has one result for each operation,
-     * including skipped ones.  Other commands have a single result: KV_SET for a keepalive or for
-     * setting a role, token or lease; KV_DELETE for deleting a role, token or lease; and KV_IMPORT
-     * for a step of an import. */
+     * including skipped ones.  Any other command has a single result, of this type:
+     *   KV_SET      for renewing a lease, or for setting a role, token or lease
+     *   KV_DELETE   for deleting a role, token or lease
+     *   KV_IMPORT   for a step of an import */
     uint32_t n;
     struct kv_result *results;
 };

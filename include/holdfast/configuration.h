@@ -30,9 +30,9 @@ bool configuration_valid(const struct configuration *configuration);
 /* The configuration must be valid.  The caller owns the returned blob. */
 struct blob *configuration_encode(const struct configuration *configuration);
 enum { CONFIGURATION_SIZE_MAX = 16 * 1024 };
-/* Returns ERR_CORRUPT if the bytes are malformed, if configuration_valid fails, or if a voter has
- * no incarnation (the id of its data directory).  Returns ERR_FOREIGN if the configuration's
- * cluster version is newer than this program. */
+/* Decodes a configuration.  Returns ERR_CORRUPT if the bytes are malformed, if configuration_valid
+ * fails, or if a voter has no incarnation (the id of its data directory).  Returns ERR_FOREIGN if
+ * the configuration has a newer cluster version than this release supports. */
 MUST_CHECK enum err configuration_decode(struct slice bytes, struct configuration *out);
 
 /* A witness (a voter that stores no log) cannot learn the members from log entries.  So the leader

@@ -15,9 +15,9 @@ struct connect {
     bool insecure, only_endpoints;
 };
 
-/* CONNECT_FLAGS expands to the connection flags, for use in a command's table of flags.  `type` is
- * the struct that the table fills, `member` is its field of type struct connect, and `set` is the
- * value for the `groups` of each flag. */
+/* CONNECT_FLAGS expands to the table rows for the connection flags, such as --endpoints.  Use it in
+ * a command's table of flags.  `type` is the struct that receives the parsed flags, and `member` is
+ * that struct's field of type struct connect.  `set` becomes the `groups` field of each row. */
 #define CONNECT_TEXT(type, member, set, name, argument, help)                                      \
     {                                                                                              \
         name, argument, help, flag_text, .at = offsetof(type, member), .groups = set               \
@@ -37,9 +37,9 @@ struct connect {
             .at = offsetof(type, member.insecure), .groups = set                                   \
     }
 
-/* Fills in the settings of `connect` that no flag has given, copies them to `options`, and opens a
- * client handle.  The strings that it fills in live until the process exits.  Returns COMMAND_OK,
- * or prints an error and returns the exit status. */
+/* Opens a client handle in *out.  First fills in the settings of `connect` that no command-line
+ * flag has set, and copies the settings to `options`.  The filled-in strings live until the process
+ * exits.  Returns COMMAND_OK, or prints an error and returns the exit status. */
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out);
 
 /* Returns true if the response came from a server other than Holdfast: it is a 404 without one of

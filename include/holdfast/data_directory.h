@@ -23,8 +23,8 @@ struct data_directory {
     /* Describes damage that was found in the state, such as "has 1 damaged row".  It is empty if
      * none was found. */
     char damage[STORAGE_MESSAGE_MAX];
-    /* True if the state counts as damaged only because this node removed it, to get disk space for
-     * a snapshot. */
+    /* True if the state is reported as damaged only because this node deleted it on purpose, to
+     * make disk space for an incoming snapshot. */
     bool discarded;
 };
 
@@ -32,7 +32,7 @@ struct data_directory {
  * pages. */
 enum startup_check {
     CHECK_NONE, /* Skip the check, because the state is too large to verify at every start. */
-    /* Verify the state, and also the page structure of the log if the log is small. */
+    /* Verify the state.  If the log is small, also verify the structure of its pages. */
     CHECK_ROUTINE,
     CHECK_REQUESTED, /* Verify the state and the whole log, including every entry's checksum. */
 };
@@ -73,8 +73,8 @@ MUST_CHECK enum err data_directory_clear_unused(const char *path, char *message)
 
 /* Says how `holdfast restore` adapts a backup's state for the new cluster. */
 struct adoption {
-    /* Changes the restored state before the new directory becomes valid.  It must wait until the
-     * jobs that it submits are durable.  This pointer may be NULL. */
+    /* An optional callback that changes the restored state before the new directory becomes valid.
+     * If it submits writes to `state`, it must not return until they are durable. */
     enum err (*edit)(void *arg, struct state_store *state);
     void *arg;
     /* The size of LMDB's map while `edit` runs.  0 selects the default size. */
@@ -93,19 +93,23 @@ struct restore_announcement {
     /* How many of the path's last components had to be created as directories. */
     unsigned directories_made;
 };
-/* Calls data_directory_act_as_owner, and creates the directory `path` with the marker file
- * RESTORING_FILE in it.  Call this before verifying the backup, because verifying can take long.
- * Returns ERR_FOREIGN if `path` already holds a node's data. */
+/* Marks the directory `path` as awaiting a restore, so that a node started there does not create an
+ * empty cluster.  Calls data_directory_act_as_owner, and then creates the directory with the marker
+ * file RESTORING_FILE in it.  Call this before verifying the backup, because verifying can take
+ * long.  Returns ERR_FOREIGN if `path` already holds a node's data. */
 MUST_CHECK enum err
 data_directory_announce_restore(const char *path, struct restore_announcement *out, char *message);
-/* Removes what data_directory_announce_restore has created, for a backup that turned out to be
- * unusable.  A marker that an earlier restore left stays. */
+/* Removes what data_directory_announce_restore has created.  Call this if the backup turns out to
+ * be unusable.  If an earlier restore had already left the marker file, that file is not
+ * removed. */
 void data_directory_withdraw_restore(const char *path, const struct restore_announcement *made);
 
 /* Atomically creates the data directory `path` from the backup `file`.  The new log is empty, and
- * begins after the backup's index and term.  `identity` describes the new node, and the function
- * stores a new incarnation (the directory's random id) in it.  The backup's list of members is
- * dropped, and the restored state belongs to the cluster named in `identity`.
+ * begins after the backup's index and term.
+ *
+ * `identity` describes the new node.  The function gives the directory a new random id, and stores
+ * it in identity->incarnation.  The restored state belongs to the cluster named in `identity`, and
+ * the backup's list of members is dropped.
  *
  * Returns ERR_FOREIGN if `path` already holds a node.  After any other failure, and after a crash,
  * the marker file RESTORING_FILE remains in the directory. */

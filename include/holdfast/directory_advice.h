@@ -29,8 +29,9 @@ enum { PEER_LIST_MAX = VOTERS_MAX * (ADDRESS_MAX + 1) };
  * "" if the node has no other members, and the placeholder "ADDRESS" if the files are
  * unreadable. */
 void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
-/* Works like server_stored_peers, but always reads both the log and the state.  So the list also
- * includes a witness (a member without data), and members that only one of the two files names. */
+/* Like server_stored_peers, but always reads the addresses from both the log and the state, where
+ * server_stored_peers prefers the log.  The list therefore also includes a witness (a member
+ * without data), and members that only one of the two files names. */
 void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 /* Returns a shell command that moves the data in `path` to an unused name such as PATH.old, so that
  * a new node can start in `path`.  The caller frees the command. */

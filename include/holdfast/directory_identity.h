@@ -16,8 +16,8 @@ struct identity {
     /* A random id for this data directory, generated at its creation.  It lets other nodes notice
      * that a member's directory was wiped. */
     unsigned char incarnation[INCARNATION_SIZE];
-    /* True if `incarnation` was generated before the directory was created, as a joining node does.
-     * This flag is not stored on disk. */
+    /* True if `incarnation` was generated before the directory was created.  A joining node does
+     * that, because its request to join includes the id.  This flag is not stored on disk. */
     bool incarnation_chosen;
     bool witness; /* True for a member that votes but stores no data.  This never changes. */
     char name[NODE_NAME_MAX + 1];
@@ -30,8 +30,9 @@ struct identity {
      * never recovered. */
     uint64_t recovered_from;
     raft_index recovered_at; /* The index of the last log entry that `holdfast recover` wrote. */
-    /* Names the cluster from which this one was restored or recovered.  The field is all 0 in a
-     * cluster that began empty, so read it through identity_lineage. */
+    /* Identifies the cluster from which this cluster was restored or recovered.  If this cluster
+     * began empty, the field is all 0.  Read it through identity_lineage, which handles that
+     * case. */
     struct lineage lineage;
 };
 

@@ -43,7 +43,8 @@ struct recovery_request {
     uint64_t min_revision; /* The new cluster's revision jumps forward to at least this number. */
     /* If not 0, the recovery fails unless the node is in the cluster with this id. */
     uint64_t from_cluster;
-    /* The state machine's checks of the state's rows.  This pointer may be NULL. */
+    /* The functions with which the state machine validates the stored rows.  This pointer may be
+     * NULL. */
     const struct state_checks *checks;
     /* Called before the new cluster is created, and returns false to cancel the recovery.  This
      * pointer may be NULL. */

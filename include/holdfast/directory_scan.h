@@ -15,7 +15,8 @@ struct directory_scan {
     /* Whether the temporary folders `creating`, `state.old` and `snapshot.incoming` exist. */
     bool creating, old_state, incoming;
     bool restoring; /* True if the marker file of an unfinished restore exists. */
-    /* True if the folder `set-aside.log` exists, with log entries that a snapshot replaced. */
+    /* True if the folder `set-aside.log` exists.  It keeps a copy of log entries that the node
+     * discarded when it installed a snapshot. */
     bool entries_set_aside;
     /* The name of a file in the directory that does not belong to Holdfast, or "" if there is no
      * such file. */
@@ -24,8 +25,8 @@ struct directory_scan {
     /* The pid of the process that holds the lock, or 0 if that process is in another pid
      * namespace. */
     long holder;
-    /* True if a snapshot is being received and its file `info` is readable.  Only then are the next
-     * two fields valid. */
+    /* True if the directory holds an incoming snapshot whose `info` file is readable.
+     * `incoming_verified` and `incoming_info` are valid only then. */
     bool incoming_known;
     bool incoming_verified;
     struct snapshot_info incoming_info;

@@ -1,8 +1,9 @@
-/* envelope.h - the envelope, which identifies the sender and the receiver of messages between
- * nodes.
+/* envelope.h - the envelope, a header that identifies the sender and the receiver of messages
+ * between nodes.
  *
  * A node opens a connection to a peer with an HTTP upgrade, and then sends batches of messages on
- * it, called bodies.  Each body is an envelope followed by frames (frame.h).  For example:
+ * it.  Each batch, called a body, is an envelope followed by one frame per message (frame.h).  For
+ * example, a body from node 1 to node 2:
  *
  *   envelope (1 -> 2) | FRAME_RAFT: append, 2 records | FRAME_RAFT: heartbeat */
 #ifndef HOLDFAST_ENVELOPE_H

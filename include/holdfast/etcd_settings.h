@@ -12,8 +12,9 @@
  * followed by "=VALUE".  Returns NULL if the setting is unknown. */
 const char *etcd_settings_advice(const char *setting);
 
-/* If `argv` contains a flag that only etcd has, prints advice to standard error for each etcd flag
- * in `argv`, and returns true.  Otherwise prints nothing, and returns false. */
+/* Detects a command line that was written for etcd: `argv` has a flag that etcd knows and Holdfast
+ * does not.  In that case, prints advice to standard error for each of etcd's flags in `argv`, and
+ * returns true.  Otherwise prints nothing, and returns false. */
 bool etcd_settings_explain_flags(int argc, char **argv);
 
 /* Logs a warning for each environment variable, such as ETCD_NAME, that would configure an etcd

@@ -13,8 +13,9 @@
 /* Returns true if this thread runs as root and may still bypass file permissions. */
 bool file_user_is_root(void);
 /* Makes this thread, and the threads that it starts later, access files as `user` and `group`.  If
- * that user lacks the permission to reach `path`, the thread keeps root's right to read all files
- * and search all directories.  Returns false if the process may not change its user. */
+ * `user` may not search one of the directories that lead to `path`, the thread keeps root's right
+ * to read all files and search all directories.  Returns false if the process may not change its
+ * user. */
 bool file_user_set(uid_t user, gid_t group, const char *path);
 /* Returns the group that will own the files that this thread creates. */
 gid_t file_user_group(void);

@@ -4,9 +4,12 @@
  * Each format has its own range of versions, so that one format can change without the others.  A
  * version stays readable for at least one more release.
  *
- * A node writes files and backups in the format that belongs to the cluster version.  So the
- * previous release can read them until `holdfast upgrade finalize`.  A node sends frames only in a
- * version that the receiver has announced.  HACKING.md, "Change a format", has the rules. */
+ * The cluster version, which all members share, determines the format in which a node writes files
+ * and backups.  So after an upgrade, the previous release can still read them until `holdfast
+ * upgrade finalize` raises the cluster version.
+ *
+ * A node sends frames only in a version that the receiver has announced.  HACKING.md, "Change a
+ * format", has the rules. */
 #ifndef HOLDFAST_FORMATS_H
 #define HOLDFAST_FORMATS_H
 
@@ -23,8 +26,9 @@ enum {
     ROW_STREAM_VERSION_NEWEST = 1,
 };
 
-/* The formats that nodes write under the first cluster version.  The log file and the state file
- * store these texts in their metadata row `format`. */
+/* The versions of the storage formats that nodes write while the cluster version is
+ * CLUSTER_VERSION_FIRST.  The log file and the state file store these texts in their metadata row
+ * `format`. */
 #define LOG_FORMAT "holdfast-log 9"
 #define STATE_FORMAT "holdfast-state 9"
 enum { ROW_STREAM_VERSION = 1 };

@@ -1,8 +1,8 @@
-/* frame.h - frames: the messages between nodes.  Besides Raft's own messages, they carry
+/* frame.h - defines frames, the messages between nodes.  Besides Raft's own messages, frames carry
  * forwarded requests, snapshots and status reports.  docs/internals/PROTOCOL.md has the layouts.
  *
- * frame_decode accepts hostile bytes.  What it returns is within the bounds of limits.h, and its
- * slices point into the input. */
+ * frame_decode is safe to call on untrusted input.  A decoded frame is within the bounds of
+ * limits.h, and its slices point into the input. */
 #ifndef HOLDFAST_FRAME_H
 #define HOLDFAST_FRAME_H
 
@@ -36,9 +36,9 @@ enum frame_type {
     FRAME_CHANGE = 13, /* A follower forwards a change of the membership to the leader. */
     FRAME_CHANGE_REPLY = 14,
     FRAME_DIGEST_REPLY = 15,
-    /* A member sends the leader a signed receipt for the entries that it has acknowledged.  The
-     * leader later returns the receipt, so that the member can detect that its disk has lost those
-     * entries. */
+    /* A member sends the leader a signed receipt for the entries that the member has acknowledged.
+     * The leader later sends the receipt back, for example when the member restarts.  The member
+     * can then detect whether its disk has lost those entries. */
     FRAME_ACKNOWLEDGED = 16,
     /* Each member regularly reports its health and its free space to the others. */
     FRAME_REPORT = 17,
@@ -59,13 +59,15 @@ enum digest_status {
  * bytes). */
 enum { FORWARD_TRACE_SIZE = 24 };
 
-/* One decoded frame.  `type` selects the member of the second union. */
+/* One decoded message between nodes.  `type` says which member of the second union below is
+ * valid. */
 struct frame {
     enum frame_type type;
     union {
         /* A number that the sender chooses and the reply repeats.  FRAME_RAFT does not use it. */
         uint64_t request;
-        /* In FRAME_ACKNOWLEDGED, the member's signature of the term and the index. */
+        /* FRAME_ACKNOWLEDGED is a follower's receipt for the log entries up to a term and an index.
+         * This field is the follower's signature of that term and index. */
         uint64_t proof;
     };
     union {
@@ -81,7 +83,8 @@ struct frame {
         } raft;
         struct {
             uint32_t timeout_ms;
-            raft_term term; /* The term in which the sender believes that the receiver leads. */
+            /* The term in which, as far as the sender knows, the receiver is the leader. */
+            raft_term term;
             /* The encoded command, of 1 to COMMAND_SIZE_MAX bytes.  It may be invalid. */
             struct slice command;
             /* FORWARD_TRACE_SIZE bytes if the write is traced, otherwise empty. */
@@ -96,7 +99,7 @@ struct frame {
         } forward_reply;
         struct {
             uint32_t timeout_ms;
-            raft_term term; /* The term in which the sender believes that the receiver leads. */
+            raft_term term; /* The sender believes that the receiver is the leader of this term. */
             struct member_change change;
         } change;
         struct {
@@ -120,20 +123,21 @@ struct frame {
             /* The applied index of the node that asks for the snapshot.  A snapshot older than this
              * index would be useless to that node. */
             raft_index applied;
-            /* If the sender has received a damaged snapshot, this is that snapshot's checksum, so
-             * that it is not offered again.  Otherwise it is 0. */
+            /* If the requesting node has received a damaged snapshot, this is that snapshot's
+             * checksum, so that the same snapshot is not offered to it again.  Otherwise it is
+             * 0. */
             uint64_t damaged_checksum;
             /* The size of the largest snapshot that the sender can store, or 0 for no limit. */
             uint64_t max_size;
         } snapshot_open;
         struct {
-            /* The number by which FRAME_SNAPSHOT_READ names this snapshot, or 0 if no snapshot is
-             * available yet. */
+            /* The id of the offered snapshot, which the follower passes in each
+             * FRAME_SNAPSHOT_READ.  It is 0 if no snapshot is available yet. */
             uint64_t file;
             uint32_t wait_ms; /* If `file` is 0, the follower should ask again after this delay. */
             struct snapshot_info info;
-            /* The log indexes at which the sender's terms changed, as text.  The receiver uses them
-             * to find where its own log diverges.  May be empty. */
+            /* The index at which each recent term begins in the sender's log, as text.  The
+             * receiver uses this list to find where its own log diverges.  May be empty. */
             struct slice terms;
             /* The encoded configuration as of info.index, or empty if the sender does not know
              * it. */
@@ -150,10 +154,13 @@ struct frame {
             struct slice bytes;
         } snapshot_chunk;
         struct {
-            raft_term term;   /* The term in which the sender leads. */
-            raft_index index; /* The log index for which the leader wants the digest.  Never 0. */
-            /* `agreed_index` is the latest log index at which a majority had the same digest, and
-             * `agreed` is that digest.  Both are 0 until the first agreement. */
+            raft_term term; /* The term in which the sender leads. */
+            /* The log index at which the leader wants a checksum (digest) of the receiver's state.
+             * Never 0. */
+            raft_index index;
+            /* `agreed_index` is the latest log index at which a majority of the voters had the same
+             * digest (hash of the state), and `agreed` is that digest.  Both are 0 until the first
+             * agreement. */
             raft_index agreed_index;
             uint64_t agreed;
             /* True if the members' digests at `index` differ, and no digest is shared by a

@@ -61,11 +61,11 @@ bool grpc_input_ended(const struct h2_stream *stream);
 unsigned char *grpc_send(struct h2_stream *stream, size_t size);
 /* Returns true if `size` more bytes of output fit into the server's memory limit now. */
 bool grpc_fits(struct h2_stream *stream, size_t size);
-/* Queues the next piece of a message that has `message_size` bytes in all, and takes over the
- * caller's reference to `piece`.  The memory limit is not checked.  Until the message is complete,
- * the caller may end the call but must not send another message.
+/* Queues the next piece of a message whose total size is `message_size`.  Takes over the caller's
+ * reference to `piece`, and does not check the server's memory limit.  Until the last piece is
+ * queued, the caller must not start another message, but may end the call.
  *
- * Returns false if the pieces would exceed `message_size`, or if that size exceeds
+ * Returns false if the pieces add up to more than `message_size`, or if `message_size` exceeds
  * GRPC_MESSAGE_MAX. */
 bool grpc_send_piece(struct h2_stream *stream, uint64_t message_size, struct blob *piece);
 /* Returns true if too much output waits for the client.  The caller should then wait for the

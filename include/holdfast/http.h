@@ -42,14 +42,17 @@ struct http_header {
     const char *name, *value;
 };
 
-/* The server calls this function, from the event loop, when it wants to abandon a request that the
- * handler has not answered yet.  For HTTP/1, it does so only after the request has waited for
+/* The server calls an http_cancel_fn, from the event loop, when it wants to abandon a request that
+ * the handler has not answered yet.  For HTTP/1, it does so only after the request has waited for
  * `evict_after_ms`.
  *
  * HTTP_HUNG_UP means that the client has disconnected.  Return true to let the server close the
- * connection.  HTTP_CONNECTION_NEEDED means that the server is at its connection limit.  Return
- * true to promise a response soon, even if it is an error.  In both cases the handler must still
- * reply. */
+ * connection.
+ *
+ * HTTP_CONNECTION_NEEDED means that the server is at its connection limit.  Return true to promise
+ * a response soon, even if that response is an error.
+ *
+ * In both cases the handler must still reply to the request. */
 enum http_cancel_reason { HTTP_HUNG_UP, HTTP_CONNECTION_NEEDED };
 typedef bool http_cancel_fn(void *arg, struct http_request *request, enum http_cancel_reason why);
 
@@ -82,10 +85,11 @@ struct http_config {
     uint32_t write_timeout_ms;
     int priority; /* The libevent priority at which the server's connections are served. */
     /* Set this for the raft port, which is meant only for cluster members.  Each connection then
-     * counts as a stranger, meaning an unverified sender, until the handler calls
-     * http_request_trust.  Strangers are read at the lowest priority, share a small part of the
-     * loop's time, and are closed after their first response.  On other ports, a connection is a
-     * stranger only during its TLS handshake. */
+     * counts as a *stranger* (an unverified sender) until the handler calls http_request_trust.  On
+     * other ports, a connection is a stranger only during its TLS handshake.
+     *
+     * The server reads from strangers at the lowest priority, gives them only a small share of the
+     * event loop's time, and closes each one after its first response. */
     bool members_only;
     /* Set this for connections between nodes, to read and write up to 1 MiB at a time instead of 64
      * KiB. */
@@ -98,10 +102,11 @@ struct http_config {
      * optional function returns true for a call, the handler gets the call as soon as its headers
      * have arrived. */
     bool (*grpc_starts_early)(const struct h2_stream *stream);
-    /* Maps the IP address of a new connection to the number that identifies the client in budget.h.
-     * `arg` is the handler's argument.  If this function is set, the server shares connections and
-     * buffer memory fairly between clients, and records when it reaches a limit (overload.h).
-     * Leave it NULL on the raft port. */
+    /* Maps the IP address of a new connection to a number that identifies the client (budget.h).
+     * The callback gets the same `arg` as the request handler.  Leave it NULL on the raft port.
+     *
+     * If it is set, the server shares connections and buffer memory fairly between clients, and
+     * records when it reaches a limit (overload.h). */
     uint64_t (*client_of)(void *arg, const char *address);
     /* This optional callback asks the handler to give up a request that it has not answered yet.
      * If it is NULL, the server always waits for the handler's response. */
@@ -153,9 +158,11 @@ void http_server_free(struct http_server *server);
 
 struct http_stats {
     uint64_t connections_open, connections_total;
-    /* Counts how often the server had to pause accepting, not how many clients had to wait. */
+    /* How often the server has paused accepting connections, for example at its connection limit.
+     * One pause counts once, however many clients it delays. */
     uint64_t connections_refused;
-    /* Counts the connections that were closed at a limit, to make room for other clients. */
+    /* Counts the connections that the server closed to make room for other clients when it reached
+     * one of its limits. */
     uint64_t connections_evicted;
     uint64_t bytes_buffered; /* The bytes that currently count against the limit `buffered_max`. */
     uint64_t requests, rejected_requests, timeouts, bytes_in, bytes_out;
@@ -186,8 +193,8 @@ const char *http_request_certificate(const struct http_request *request);
  * made with the shared cluster key have no certificate to check, so they always pass.  Returns
  * false if the connection has ended. */
 bool http_request_matches_host(const struct http_request *request, const char *host);
-/* The size of the buffer into which http_request_peer copies the client's IP address, as text.
- * That function works even after the connection has ended. */
+/* http_request_peer copies the client's IP address, as text, into a buffer of this size.  It works
+ * even after the connection has ended. */
 enum { HTTP_PEER_MAX = 64 };
 void http_request_peer(const struct http_request *request, char out[HTTP_PEER_MAX]);
 /* Sets `value` to the decoded value of the query parameter `name`, or returns false if the
@@ -251,8 +258,9 @@ void http_stream_abort(struct http_stream *stream);
  * handler gets all further input as raw bytes. */
 struct http_tunnel;
 struct http_tunnel_events {
-    /* Called when bytes arrive.  The callback removes what it can use from `input`, and must limit
-     * how much it leaves there.  It returns false to close the connection. */
+    /* Called when bytes arrive.  The callback removes the bytes that it can use from `input`.  It
+     * is responsible for keeping the unused rest from growing without limit.  It returns false to
+     * close the connection. */
     bool (*input)(void *arg, struct evbuffer *input);
     /* Called when the connection has ended.  The tunnel must not be used afterwards. */
     void (*on_close)(void *arg);
@@ -272,16 +280,16 @@ struct bufferevent *http_tunnel_connection(struct http_tunnel *tunnel);
 void http_tunnel_close(struct http_tunnel *tunnel);
 
 /* Returns true if a response body of `size` bytes fits into the memory limit `buffered_max`.  To
- * make room, it may close idle connections that hold large buffers.  If it returns false, the
- * request's connection will be closed after its response.  http_reply does not check the limit
- * itself. */
+ * make room, this function may close idle connections that hold large buffers.  If it returns
+ * false, the request's connection will be closed after the response.  Call this before sending a
+ * large response, because http_reply does not check the limit. */
 bool http_reply_fits(struct http_request *request, size_t size);
-/* Returns the number that identifies the request's IP address as a client in budgets (budget.h).
- * It comes from the configuration's `client_of` callback. */
+/* Returns the client id of the request's IP address, as computed by the configuration's `client_of`
+ * callback.  The limits that clients share (budget.h) count the address's usage under this id. */
 uint64_t http_request_address_client(const struct http_request *request);
-/* From now on, the budgets for connections and buffers (budget.h) count this request's connection
- * against the authenticated `client`, and not against the IP address.  Does nothing if `client` is
- * anonymous. */
+/* Makes the request's connection count against the authenticated `client` from now on, instead of
+ * against its IP address.  This affects the per-client limits on connections and buffer memory
+ * (budget.h).  Does nothing if `client` is anonymous. */
 void http_request_set_client(struct http_request *request, uint64_t client);
 /* Marks the request's connection as belonging to a cluster member.  From now on the connection is
  * read at normal priority and is exempt from the memory limit.  When the server reaches its
@@ -292,15 +300,17 @@ void http_request_trust(struct http_request *request);
 void http_request_set_user(struct http_request *request, void *user);
 void *http_request_user(const struct http_request *request);
 
-/* http_event_new works like event_new, but also sets a priority, and ends the process if memory
- * runs out.  Priority 0 is the highest.  An event with PRIORITY_LOWEST runs after the socket events
- * of the same poll. */
+/* The lowest priority for http_event_new.  An event with this priority runs after the socket events
+ * of the same poll.  Priority 0 is the highest.
+ *
+ * http_event_new works like event_new, but also sets the priority, and ends the process if memory
+ * runs out. */
 enum { PRIORITY_LOWEST = -1 };
 struct event *http_event_new(struct event_base *base, int priority, int fd, short what,
                              void (*callback)(int, short, void *), void *arg);
 
-/* Sends libevent's own messages to our log instead of standard error.  http_server_new calls this
- * function, too. */
+/* Sends libevent's own messages to our log instead of standard error.  A program that calls
+ * http_server_new need not call this function itself. */
 void http_capture_libevent_log(void);
 
 #endif

@@ -28,10 +28,12 @@ struct http_client_hint {
 struct http_client_request {
     const char *address; /* The server, as host:port.  All IP addresses of the host are tried. */
     struct http_client_hint hint;
-    /* With NULL, the client uses plain HTTP.  If the settings make TLS optional, the client falls
-     * back to plain HTTP when the server has no TLS. */
+    /* The TLS settings, or NULL for plain HTTP.  If the settings make TLS optional, the client
+     * falls back to plain HTTP when the server has no TLS. */
     struct tls *tls;
-    unsigned key; /* The index of the cluster key to use for TLS, modulo the number of keys. */
+    /* If TLS uses shared secrets (--cluster-key-file) instead of certificates, this is the index of
+     * the secret to use, modulo the number of secrets. */
+    unsigned key;
     /* True to accept a certificate for any host name.  The caller must then check the name with
      * tls_matches_host. */
     bool any_host;

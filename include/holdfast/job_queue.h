@@ -36,12 +36,11 @@ struct job_queue {
     pthread_mutex_t mutex;
     pthread_cond_t changed;
     struct job_list jobs;
-    /* `raised` and `record_bytes` change only under the mutex, but any thread may read them without
-     * taking the mutex. */
-    /* The events that job_queue_raise has set: QUEUE_WOKEN, QUEUE_CLOSED, both or neither. */
+    /* The events that job_queue_raise has set: QUEUE_WOKEN, QUEUE_CLOSED, both or neither.  This
+     * field and `record_bytes` change only under the mutex, but may be read without it. */
     atomic_uint raised;
-    /* The total size of all records (byte strings that the queue has copied) that are not yet
-     * released.  This includes records that the receiver has already taken from the queue. */
+    /* The total size of the jobs from job_queue_add_record, which are copied byte strings.  Such a
+     * job counts until it is released, even after the receiver has taken it from the queue. */
     atomic_size_t record_bytes;
 };
 
@@ -50,10 +49,11 @@ enum queue_event {
     QUEUE_JOBS = 1 << 0, /* At least one job is in the queue. */
     /* All jobs from job_queue_add_record have been processed and released. */
     QUEUE_DRAINED = 1 << 1,
-    /* Another thread has woken the queue's consumer, for a reason other than a job.  The event
-     * stays set until job_queue_wait has returned it once. */
+    /* Another thread has woken the queue's consumer for some reason other than a new job.  The
+     * event is cleared when job_queue_wait returns it. */
     QUEUE_WOKEN = 1 << 2,
-    /* The receiver must finish the remaining jobs and exit.  This event is never cleared. */
+    /* The queue is closed: its consumer must finish the remaining jobs and exit.  This event is
+     * never cleared. */
     QUEUE_CLOSED = 1 << 3,
 };
 #define QUEUE_FOREVER UINT64_MAX
@@ -76,9 +76,9 @@ unsigned job_queue_wait(struct job_queue *queue, unsigned events, uint64_t timeo
                         struct job_list *taken);
 /* Moves all queued jobs to the end of `taken`, without waiting for any. */
 void job_queue_take(struct job_queue *queue, struct job_list *taken);
-/* Removes and returns the next job of `taken`, the receiver's own list.  If that list is empty, the
- * function first waits for jobs and moves them from the queue to the list.  Returns NULL once the
- * queue is closed and no job is left. */
+/* Removes and returns the next job of `taken`, a list that is private to the consuming thread.  If
+ * that list is empty, the function first waits for jobs and moves them from the queue to the list.
+ * Returns NULL once the queue is closed and no job is left. */
 void *job_queue_next(struct job_queue *queue, struct job_list *taken);
 
 /* Queues a copy of `bytes` as a record.  Returns the total size of all records that

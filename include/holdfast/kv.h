@@ -1,12 +1,13 @@
-/* kv.h - keys with their values, changes of keys, and pages, which are encoded lists of either.
+/* kv.h - the types for a key with its value, for a change of a key, and for a page.  A page is an
+ * encoded list of keys or of changes.
  *
- * Every change has a position: its revision, and its number within that revision.  A position also
- * names a *view*: the state that all changes before the position have produced.  If revision 8 sets
- * "a" and then deletes "b":
+ * Every change has a position, which is the pair (revision, number of the change within that
+ * revision).  A *view* is the state just before a position.  For example, if revision 8 sets "a"
+ * and then deletes "b":
  *
- *     view (8, 0)    the state at revision 7
- *     view (8, 1)    that state with the new "a"; only reads inside the transaction see it
- *     view (9, 0)    the state at revision 8 */
+ *       view (8, 0)    the state at revision 7
+ *       view (8, 1)    that state with the new "a"; only reads inside the transaction see it
+ *       view (9, 0)    the state at revision 8 */
 #ifndef HOLDFAST_KV_H
 #define HOLDFAST_KV_H
 
@@ -22,8 +23,8 @@ static inline bool kv_position_before(struct kv_position a, struct kv_position b
     return a.revision < b.revision || (a.revision == b.revision && a.sub < b.sub);
 }
 
-/* Returns the position just after all changes of `revision`.  A read at that position sees the
- * state at that revision. */
+/* Returns the point in the change history that lies just after all changes of `revision`.  A read
+ * at that point sees the keys as they were at `revision`. */
 static inline struct kv_position kv_view_at(uint64_t revision)
 {
     return (struct kv_position){ revision + 1, 0 };
@@ -66,21 +67,24 @@ struct kv_page {
 /* An encoded item takes this many bytes in addition to its key and its value. */
 enum { KV_ITEM_OVERHEAD = 40 };
 
-/* These three functions append a copy of their second argument to `page`.  If an item's `value` is
- * empty, its `value_size` is recorded as the size.  Otherwise `value_size` is ignored. */
+/* These three functions append a copy of their second argument to `page`.
+ *
+ * The page records the size of each item's value.  That is normally the size of `value`.  If
+ * `value` is empty, the item's field `value_size` is recorded instead. */
 void kv_page_add(struct kv_page *page, const struct kv_item *item);
 void kv_page_add_change(struct kv_page *page, const struct kv_change *change);
 void kv_page_append(struct kv_page *page, struct slice encoded);
-void kv_page_clear(struct kv_page *page); /* Frees the page's memory, and leaves an empty page. */
+/* Frees the page's buffer, and leaves the page empty and ready for reuse. */
+void kv_page_clear(struct kv_page *page);
 
 static inline struct slice kv_page_slice(const struct kv_page *page)
 {
     return slice_of(page->bytes, page->size);
 }
 
-/* Removes the first encoded item from `items`, and returns it in `out`, which points into the same
- * bytes.  Returns false at the end.  Also returns false if the item is corrupt, and then leaves
- * `items` non-empty. */
+/* Decodes the first item of `items` into `out`, and advances `items` past it.  `out` points into
+ * the encoded bytes.  Returns false at the end.  Also returns false if the item is corrupt; the
+ * caller can tell because `items` is then not empty. */
 bool kv_items_next(struct slice *items, struct kv_item *out);
 /* These two functions iterate over a page.  `at` is a byte offset that starts at 0, and each call
  * advances it.  `out` points into the page.  They return false at the end. */

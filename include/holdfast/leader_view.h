@@ -15,13 +15,13 @@ struct info_member {
     uint64_t silence_ms;
     bool voter;
     enum health health;
-    bool is_needed; /* True if the cluster may stop when this member alone fails. */
+    bool is_needed; /* True if the failure of this one member could stop the cluster. */
     bool is_weak;   /* True for a voter whose health is too bad to count it towards a majority. */
-    /* Bit i is set if this member cannot reach the voter `members[i]` of struct leader_view.  A
-     * voter with `is_weak` has no bits set here, and its bit is never set for another member. */
+    /* Bit i is set if this member cannot reach the voter `members[i]` of struct leader_view.  Links
+     * from and to a voter with `is_weak` are ignored, so their bits are 0. */
     uint16_t cut;
-    /* The highest cluster version that the member's program supports, or 0 if the leader has not
-     * heard from the member. */
+    /* The highest cluster version that the member's Holdfast release supports, or 0 if the leader
+     * has not heard from the member. */
     uint16_t supported;
 };
 

@@ -48,8 +48,9 @@ enum {
     /* How much one batch or transaction may read, in units of work.  One unit is a step to the
      * next row, or 256 bytes read, and takes about 50 ns (docs/internals/WORK.md). */
     PROGRAM_READ_MAX = 10 * 1000 * 1000,
-    /* The result of a revert has three lists of keys: put, deleted and skipped.  Each list names at
-     * most this many keys.  Further keys are only counted. */
+    /* A revert restores keys to an earlier revision.  Its result has three lists: the keys that it
+     * put, deleted and skipped.  Each list names at most this many keys.  Further keys are only
+     * counted. */
     REVERT_LISTED_MAX = 100,
     /* The result of a revert lists the affected keys only until their total size reaches this many
      * bytes. */
@@ -100,7 +101,8 @@ enum {
     TOKENS_MAX = 4096,         /* The number of tokens in the cluster, not counting expired ones. */
     TOKEN_ROLES_MAX = 16,      /* The number of roles that one token may have. */
     PASSWORD_SIZE_MAX = 1024,
-    /* The number of identities and client addresses that each rate limiter can track separately. */
+    /* A rate limiter keeps a separate count for each sender, which is an authenticated identity or
+     * a client address.  One limiter can track at most this many senders. */
     SENDERS_MAX = 16 * 1024,
     /* A node raises an alarm this many days before a TLS certificate expires. */
     CERTIFICATE_WARN_DAYS = 14,
@@ -116,17 +118,18 @@ enum {
      * those queues. */
     EXPENSIVE_WRITES_MAX = 1024,
     EXPENSIVE_WRITES_BYTES_MAX = 16 * 1024 * 1024,
-    /* The number of reads that are waiting for the node to learn and apply the leader's commit
-     * index. */
+    /* The most reads that may wait for the node to learn the leader's commit index, and to apply
+     * the log up to that index. */
     READS_MAX = 64 * 1024,
-    /* If a node's own state denies access, the node catches up with the leader and checks again,
-     * because the permission may be new.  This many requests may wait for that second check. */
+    /* If a permission check fails against a node's local state, the node catches up with the leader
+     * and checks again, because the permission may have just been granted.  At most this many
+     * requests may wait for that second check. */
     AUTH_RECHECKS_MAX = 1024,
     /* The most reads that may wait for a revision that the node has not reached yet. */
     WAITS_MAX = 1024,
-    /* The number of password logins that are waiting for the cluster or for password hashing. */
+    /* At most this many password logins may be waiting for the cluster or for password hashing. */
     LOGINS_MAX = 256,
-    /* The number of backups that a node is sending, or that are waiting to be sent. */
+    /* The most backups that a node may be sending or have waiting to be sent. */
     BACKUPS_MAX = 64,
 
     /* ---- connections */
@@ -137,14 +140,14 @@ enum {
      * than 16 KiB count toward this limit. */
     HTTP_BUFFERED_MAX = 128 * 1024 * 1024,
     GRPC_STREAMS_MAX = 4096, /* The number of concurrent gRPC calls on one connection. */
-    /* The number of connections to --http-plain, the port without TLS for health probes. */
+    /* The most connections to --http-plain, the port without TLS for health probes. */
     PROBES_MAX = 256,
     /* The maximum number of incoming message streams from one other node.  It is small because each
      * stream may buffer nearly PEER_BODY_MAX bytes. */
     PEER_STREAMS_MAX = 4,
     /* The total memory for buffering the requests that non-members send to the raft port. */
     PEER_BUFFERED_MAX = 64 * 1024 * 1024,
-    /* The size of one request or response body between two nodes. */
+    /* The maximum size of one request or response body between two nodes. */
     PEER_BODY_MAX = COMMAND_SIZE_MAX + 1024 * 1024,
 
     /* ---- the cluster and its nodes */
@@ -154,20 +157,21 @@ enum {
     NODE_NAME_MAX = 64, /* The length of the name that the operator gives a node. */
     /* The length of host:port as text: 255 characters for the host, a colon, and 5 digits. */
     ADDRESS_MAX = 261,
-    /* The maximum of --write-buffer.  One flush writes at most three quarters of the buffer, in one
-     * LMDB transaction.  The transaction must stay below 512 MiB, above which LMDB starts to spill
-     * its pages to the disk before the commit. */
+    /* The largest allowed value of --write-buffer.  A flush is one LMDB transaction, and writes at
+     * most three quarters of the buffer.  This limit keeps a flush below 512 MiB, the size at which
+     * LMDB starts to spill pages to disk before the commit. */
     WRITE_BUFFER_BYTES_MAX = 640 * 1024 * 1024,
-    /* The minimum of --degraded-after, apart from 0.  A member counts as degraded only after
-     * twenty health checks, and those are at least 50 ms apart. */
+    /* The smallest allowed value of --degraded-after, apart from 0.  A member counts as degraded
+     * only after twenty bad health checks, and the checks are at least 50 ms apart. */
     DEGRADED_AFTER_MIN_MS = 1000,
     /* The total size of the applied log entries that a node keeps so that slow followers can
      * catch up. */
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024,
     /* A snapshot is sent in pieces of at most this size, one in each message. */
     SNAPSHOT_CHUNK_MAX = 1024 * 1024,
-    /* A node that cannot send a snapshot now tells the follower to wait this long.  A follower that
-     * is told to wait at least this long then tries another sender, if it has a choice. */
+    /* If a node cannot send a snapshot at the moment, it tells the follower to wait this long.  The
+     * follower takes a wait of at least this length as a sign to ask another node next, if there is
+     * one. */
     SNAPSHOT_RETRY_MS = 500,
     /* A node that is still creating the requested snapshot tells the follower to wait this long.
      * This must be less than SNAPSHOT_RETRY_MS, so that the follower asks the same node again. */
@@ -180,8 +184,8 @@ enum {
  * lease's original time to live is no longer known by then. */
 #define LEASE_TTL_UNKNOWN_MS (60 * 1000ULL)
 /* After a restore, the cluster's revision jumps ahead, so that no revision number is used twice.
- * This is the highest revision that it may jump to.  Lua and JavaScript still print numbers of
- * this size exactly. */
+ * This is the highest revision that it may jump to.  The limit is low enough for clients in Lua and
+ * JavaScript to print a revision exactly. */
 #define JUMP_REVISION_MAX 99999999999999ULL
 /* The highest revision that an import from etcd accepts.  It is well below 2^53, because JSON
  * parsers that use doubles round larger numbers. */

@@ -5,9 +5,9 @@
 
 #include <holdfast/err.h>
 
-/* These functions check that this program supports the version of the LMDB library, and the LMDB
- * version that wrote the data.  The first checks one data file, and the second checks both files of
- * a data directory.
+/* These functions check two versions of LMDB: that of the library in use, and the one that wrote
+ * the data.  This program must support both.  lmdb_version_check_file checks one data file.
+ * lmdb_version_check_directory checks the log's and the state's file in a data directory.
  *
  * An unsupported version gives ERR_FOREIGN, with advice in `message`.  A failed read gives ERR_IO,
  * but a file that cannot be opened passes.  Call these functions before any check for damage,

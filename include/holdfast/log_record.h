@@ -31,7 +31,9 @@ enum write_cost {
 };
 
 struct record {
-    raft_index index; /* The index is not stored in the record, but the checksum covers it. */
+    /* The entry's log index.  It is not part of the encoded record, but the record's checksum
+     * covers it. */
+    raft_index index;
     raft_term term;
     enum raft_kind kind;
     uint64_t time_ms; /* The leader's wall clock when it proposed the entry. */

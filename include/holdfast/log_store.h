@@ -1,8 +1,8 @@
 /* log_store.h - stores Raft's entries, term and vote, and a table of text rows named `meta`.
  *
- * The caller describes each write in a `struct log_job`.  The store writes the jobs in the order
- * of their submission, and returns each one only when it is durable.  storage.h has the rules
- * that all stores share. */
+ * The caller describes each write in a `struct log_job`.  The store writes the jobs in the order of
+ * their submission, and hands each job back to the caller only when it is durable.  storage.h has
+ * the rules that all stores share. */
 #ifndef HOLDFAST_LOG_STORE_H
 #define HOLDFAST_LOG_STORE_H
 
@@ -111,11 +111,13 @@ struct log_store_ops {
      * only rows that are durable.  Returns ERR_NOT_FOUND if the row does not exist.  A damaged row
      * ends the process. */
     enum err (*meta_get)(struct log_store *, const char *key, char *out);
-    /* Defragments the log.  Once the jobs that are already queued have finished, the store replaces
-     * its file with a packed copy, in a crash-safe way.  A later call of `drain` calls `done`, and
-     * no other rewrite may begin until then.  If the result is ERR_NO_SPACE, ERR_IO or ERR_CORRUPT,
-     * the old file stays in use.  This pointer is NULL in the in-memory store, which has no
-     * file. */
+    /* Defragments the log.  After the jobs that are already queued, the store replaces its file
+     * with a packed copy, in a crash-safe way.
+     *
+     * A later call of `drain` reports the result to `done`.  Do not call `rewrite` again before
+     * that.  If the result is ERR_NO_SPACE, ERR_IO or ERR_CORRUPT, the old file stays in use.
+     *
+     * This function pointer is NULL in the in-memory store, which has no file. */
     void (*rewrite)(struct log_store *, log_rewritten_fn *done, void *arg);
     /* Allocates disk blocks in the background until the store's `allocated_bytes` reaches `bytes`,
      * and then wakes the event loop.  If the file system refuses, `was_refused` in the store's

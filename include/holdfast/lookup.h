@@ -12,9 +12,9 @@ struct lookup;
  * has finished. */
 enum { LOOKUPS_MAX = 128 };
 
-/* Performs the blocking lookup, on the lookup's thread.  `query` is a struct of the caller's that
- * holds the question and has room for the answer.  It is copied with memcpy, so it must not point
- * to other memory. */
+/* Performs the blocking lookup, on the lookup's own thread.  The caller defines the struct `query`,
+ * which holds the question and has room for the answer.  That struct is copied with memcpy, so it
+ * must not point to other memory. */
 typedef void lookup_run_fn(void *query);
 typedef void lookup_done_fn(void *arg, const void *query);
 

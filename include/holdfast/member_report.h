@@ -10,16 +10,16 @@
  * bytes that it adds to a member's state file.  The leader admits only writes whose charges the
  * members can store (docs/internals/SPACE.md). */
 struct space_report {
-    /* The member has allocated enough disk blocks as long as the total charge of all writes stays
-     * within this limit. */
+    /* The member has allocated enough disk blocks for all writes until the running total of their
+     * charges (see above) exceeds this limit. */
     uint64_t charge_limit;
-    /* The most bytes that writes could still add to the member's state file, counted from its last
-     * flush. */
+    /* The most bytes that writes could still add to the member's state file.  Writes that the
+     * member has applied but not yet flushed have not been subtracted. */
     uint64_t free_bytes;
     /* The size of the largest entry that the member's log could take, or 0 if it can take none. */
     uint64_t entry_bytes;
-    /* If a write is waiting on the leader for disk space, the leader reports the write's size here,
-     * so that the other members allocate space for it. */
+    /* If the member is the leader and a write is waiting for disk space, this is the write's size.
+     * The other members then allocate space for it. */
     uint64_t wanted_bytes;
 };
 
@@ -31,13 +31,14 @@ enum health {
     HEALTH_DEFRAGMENTING,
     HEALTH_FULL,   /* The member has no space for new data, but can still apply deletes. */
     HEALTH_BEHIND, /* The member is catching up, or cannot keep up with the leader. */
-    /* A member with any of the following values cannot lead. */
+    /* A member with this or any later value cannot lead. */
     HEALTH_STOPPING,
     HEALTH_DIVERGED,
     HEALTH_NO_SPACE, /* The member has no space even for entries that are already committed. */
     /* A member with any of the following values can neither lead nor vote. */
-    HEALTH_HUNG,    /* The member's disk has stopped responding. */
-    HEALTH_DAMAGED, /* The member's state is damaged, and it is fetching a new one. */
+    HEALTH_HUNG, /* The member's disk has stopped responding. */
+    /* The member's stored state is damaged, and it is fetching a snapshot to replace it. */
+    HEALTH_DAMAGED,
     HEALTH_DOWN,
     HEALTHS
 };
@@ -47,7 +48,8 @@ const char *health_name(enum health health);
 enum degradation { DEGRADED_DISK, DEGRADED_NETWORK, DEGRADED_CLOCK, DEGRADATIONS };
 const char *degradation_name(enum degradation degradation);
 
-/* A report encodes its `pause_ms` in one byte, as a multiple of this step. */
+/* The unit in which a member's status report encodes its field `pause_ms`, so that the value fits
+ * into one byte. */
 enum { PAUSE_STEP_MS = 100 };
 
 /* What a member has recently measured about its disk and its links to the other members. */
@@ -74,15 +76,16 @@ struct member_report {
     enum health health;
     struct space_report space;
     uint32_t write_ms; /* How long the sender's latest log write took, or has taken so far. */
-    /* For how long the sender may stall while it waits for pages from its disk.  The receiver adds
-     * this time to its timeouts.  The maximum is 255 * PAUSE_STEP_MS. */
+    /* The longest time for which the sender expects to be unresponsive while it waits for disk
+     * reads.  The receiver adds this time to its timeouts.  The maximum is 255 * PAUSE_STEP_MS. */
     uint32_t pause_ms;
     struct measurements measured;
     uint8_t priority; /* The value of the sender's flag --leader-priority. */
-    /* The term for which an operator has chosen the receiver as the leader, or 0.  During that
-     * term, the receiver does not hand the leadership to a member with a higher priority. */
+    /* If an operator has explicitly made the receiver of this report the leader, this is the term
+     * of that leadership, and otherwise 0.  During that term, the receiver does not hand the
+     * leadership to a member with a higher priority. */
     raft_term pinned_term;
-    /* True if the sender has known a leader for longer than the duration of an election. */
+    /* True if the sender has a leader, and has had one for longer than an election takes. */
     bool has_lasting_leader;
     /* True if the sender is a witness (a voter that stores no log).  The fields `mark` and
      * `roster_checksum` below are set only by a witness. */

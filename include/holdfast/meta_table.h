@@ -1,6 +1,7 @@
-/* meta_table.h - the table `meta`, which both the log and the state have.  Its rows are readable
- * text, such as the term or the applied index.  This header names the rows that several modules
- * share, and docs/internals/STORAGE_FORMATS.md lists all of them. */
+/* meta_table.h - the table `meta`, of which the log's database and the state's database each have
+ * their own.  Its rows hold values such as the term or the applied index, as readable text.  This
+ * header names the rows that several modules share, and docs/internals/STORAGE_FORMATS.md lists all
+ * of them. */
 #ifndef HOLDFAST_META_TABLE_H
 #define HOLDFAST_META_TABLE_H
 
@@ -24,13 +25,14 @@ struct meta_put {
 #define META_UNFINISHED_KEYS "unfinished_keys"
 #define META_UNFINISHED_DIGEST "unfinished_digest"
 
-/* When a node meets a newer cluster that was restored or recovered from the node's own cluster, the
- * node is *fenced*: it stops serving.  This row of the log's `meta` table then holds a raft address
- * of the newer cluster.  The row is empty after the fence has ended. */
+/* If a node meets a newer cluster that was restored or recovered from the data of the node's own
+ * cluster, the node stops serving (it is *fenced*).  This row of the log's `meta` table then holds
+ * the raft address of a member of the newer cluster.  The row is empty once the node is no longer
+ * fenced. */
 #define SUPERSEDED_ROW "superseded"
 /* This row of the log's `meta` table holds the data directory's secret key, as DIRECTORY_KEY_SIZE
- * bytes in hexadecimal.  With this key, the node signs receipts for the entries that it has
- * acknowledged. */
+ * bytes in hexadecimal.  A follower uses the key to sign its acknowledgements of log entries
+ * (lost_writes.h). */
 #define DIRECTORY_KEY_ROW "receipt_key"
 
 #endif

@@ -53,15 +53,16 @@ struct node_config {
     /* The leader sends new entries at once only to as many followers as a commit needs.  It may
      * delay the entries for the other followers by this long. */
     uint32_t linger_ms;
-    /* The node counts as degraded once its disk, network or clock has been much worse than those of
-     * a majority of the voters for this long.  0 turns the check off. */
+    /* The node counts as degraded once its disk, network or clock has performed badly for this
+     * long.  "Badly" means much worse than on a majority of the voters.  0 turns the check off. */
     uint32_t degraded_after_ms;
     uint32_t flush_ms; /* Applied changes are written to the state's file within this time. */
     /* How often the state's file is checked for damage.  0 turns the check off. */
     uint64_t scrub_ms;
-    uint64_t log_keep;       /* How many old log entries are kept for followers that lag. */
-    uint64_t log_keep_bytes; /* Approximately the most bytes of old log entries that are kept. */
-    uint64_t snapshot_rate;  /* The most snapshot bytes sent per second, or 0 for no limit. */
+    uint64_t log_keep; /* How many old log entries are kept for followers that lag. */
+    /* An approximate limit on the total size of the old log entries that are kept. */
+    uint64_t log_keep_bytes;
+    uint64_t snapshot_rate; /* The most snapshot bytes sent per second, or 0 for no limit. */
     /* How many bytes of a snapshot are requested at once: at most SNAPSHOT_CHUNK_MAX, or 0 for the
      * default. */
     uint32_t snapshot_chunk;
@@ -76,13 +77,13 @@ struct node_config {
      * to the whole cluster. */
     uint64_t quota;
     uint8_t leader_priority; /* A healthy voter with a higher priority takes over as leader. */
-    /* Whether this node requires client authentication and TLS between peers, as bits of enum
-     * recorded_protection.  The bits are stored in the state, so that a node restored from a backup
-     * notices if it is started with weaker settings. */
+    /* Says whether this node requires client authentication, and whether it requires TLS between
+     * peers, as bits of enum recorded_protection.  The bits are stored in the state.  So a node
+     * that is restored from a backup notices if it is started with weaker settings. */
     uint64_t protections;
     uint64_t seed;
-    /* Random bytes that become the data directory's secret key, unless a key is already stored with
-     * the log. */
+    /* Random bytes for the data directory's secret key, with which the node signs some messages
+     * (node_identity.h).  They are used only if the directory has no key yet. */
     unsigned char secret[DIRECTORY_KEY_SIZE];
     bool pre_vote, check_quorum;
 };
@@ -105,18 +106,21 @@ struct node_host {
     /* Called with ERR_CORRUPT or ERR_IO if stored data is unreadable.  The host should stop
      * serving, and check the stores before the next node_new.  May be NULL. */
     void (*damaged)(void *arg, enum err err);
-    /* Returns whether the root token that this credential was made from is still valid.  If this is
-     * NULL, root tokens never become invalid. */
+    /* Root tokens have every permission, and come from a file that may be reloaded.  Returns true
+     * if the root token with which `credential` was authenticated is still valid.  If this callback
+     * is NULL, root tokens never become invalid. */
     bool (*is_root)(void *arg, const struct credential *credential);
-    /* Decrypts the encrypted token in `credential->sealed`.  `stored` is the cluster's record of
-     * that token.  The server implements this callback with admission_unseal.  May be NULL. */
+    /* Decrypts `credential->sealed`, the encrypted token from a browser's cookie.  `stored` is the
+     * cluster's record of that token, from which the decryption key is derived.  The server
+     * implements this callback with admission_unseal.  May be NULL. */
     void (*unseal)(void *arg, struct credential *credential, const struct auth_token *stored);
     /* Called on the leader when it has completed a forwarded write that carries a trace context.
      * The program that embeds the node can then record a tracing span.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
-    /* Called when the node stops serving because a newer copy of its cluster, made by a recover or
-     * a restore, is running at `raft_addr`.  The node keeps running.  node_new also calls this if
-     * the node had already stopped serving for that reason before a restart. */
+    /* Called when the node stops serving because another cluster has replaced its own.  That newer
+     * cluster was made by `holdfast recover` or `restore`, and has a node at `raft_addr`.  This
+     * node's process keeps running.  After a restart in that condition, node_new calls this
+     * function again. */
     void (*fenced)(void *arg, const char *raft_addr);
     void *arg;
 };
@@ -170,9 +174,9 @@ bool node_stopped(const struct node *node);
 
 /* ---- client requests, each of which is a `struct op` (op.h) */
 
-/* Returns true if the applied state requires clients to authenticate.  A request whose credential
- * was not read (CREDENTIAL_UNCHECKED) is then treated as having none.  May be called from any
- * thread. */
+/* Returns true if the applied state requires clients to authenticate.  In that case a request with
+ * CREDENTIAL_UNCHECKED, whose credential was never read, is treated as having no credential.  May
+ * be called from any thread. */
 bool node_auth_enabled(const struct node *node);
 /* Whether the node's data comes from `holdfast restore` or `recover`, and its new cluster has not
  * begun to serve yet. */
@@ -216,7 +220,7 @@ struct node_status {
     bool repairing;
     bool stateless;   /* True during a repair, until the new state is installed. */
     uint64_t repairs; /* The number of completed repairs since the data directory was created. */
-    bool repaired;    /* True if a repair has been completed since this process started. */
+    bool repaired; /* True if this node has replaced a damaged state since the process started. */
     bool scrubbing;
     /* The wall-clock time at which the last check of the state for damage ended, or 0 if none has
      * since this process started. */
@@ -226,7 +230,9 @@ struct node_status {
     uint64_t file_bytes;     /* The combined size of the log's and the state's files. */
     uint64_t unused_bytes;   /* The part of `file_bytes` that consists of free pages. */
     bool importing;          /* True while an import from etcd is in progress. */
-    /* True if a second cluster claims members of this one.  struct node_cluster has the details. */
+    /* True if this node knows of a second cluster that runs at the addresses of this cluster's
+     * members, or was restored or recovered from the same data.  struct node_cluster has the
+     * details. */
     bool split;
     bool has_identities; /* True if the state contains any role or token. */
     bool auth_enabled;
@@ -238,19 +244,21 @@ struct node_status {
     /* The time since the leader's last message.  It is 0 on the leader, and UINT64_MAX if no leader
      * has been heard yet. */
     uint64_t leader_silence_ms;
-    /* After the leader was lost, the time that remains until an election of normal length would be
-     * over.  It is 0 if there is a leader, or if that time has passed. */
+    /* If the leader has been lost, how much longer the election of a new leader is expected to
+     * take.  It is 0 if there is a leader, or if the election has already taken longer than
+     * normal. */
     uint64_t election_due_ms;
     uint64_t log_write_us; /* The average duration of a log write, or 0 if none was recent. */
-    /* A mask with one bit per enum degradation (disk, network, clock).  A bit is set if this node
-     * is much worse in that respect than a majority of the voters. */
+    /* A bit mask, with one bit for each value of enum degradation.  A bit is set if this node's
+     * disk, network or clock is much worse than those of a majority of the voters. */
     uint8_t degraded;
     /* The round-trip time within which this node reaches a majority, or 0 if that is unknown. */
     uint64_t majority_round_trip_us;
     int64_t clock_ahead_ms; /* How far this node's wall clock is ahead of a majority's clocks. */
     bool disk_stalled, stopping, no_space;
-    /* If space has run out because another process keeps old pages of the state in use, this is the
-     * id of that process.  Otherwise 0. */
+    /* Another process, by holding an LMDB read transaction open, can keep old pages of the state's
+     * file from being reused.  If that is why space has run out, this is the id of that process.
+     * Otherwise 0. */
     long pinned_by;
     bool space_low; /* True if the disk or the quota will soon refuse writes. */
     enum shortage
@@ -279,18 +287,21 @@ struct node_status {
     /* True if this node is a witness, which votes but stores no data.  A witness has no log, so the
      * field `last` is the newest entry that a leader has reported to it. */
     bool witness;
-    /* For how long a witness has stood in for a missing node, so that new entries have fewer copies
-     * than usual.  0 if all copies are being made. */
+    /* For how long the witness has acknowledged entries in place of a missing node.  During that
+     * time, new entries are stored on fewer nodes than usual.  0 if the witness is not standing in
+     * for any node. */
     uint64_t fewer_copies_ms;
-    /* True if the leader commits entries with the witness's acknowledgement in place of this
-     * node's.  This node then reports itself as not ready. */
+    /* True if the leader no longer waits for this node's acknowledgements, and commits entries with
+     * those of the witness (a voter without data) instead.  This node then reports itself as not
+     * ready. */
     bool bypassed;
-    /* The index of an entry that the witness (a voter without a log) knows of and this node lacks,
-     * so that the witness refuses to vote for this node.  It is set only if a voter that may have
-     * the entry is down or cannot lead.  Otherwise it is 0. */
+    /* A witness (a voter without a log) refuses to vote for this node if it knows of an entry that
+     * this node lacks.  This is the index of that entry, provided that some voter that may have the
+     * entry is down or cannot lead.  Otherwise this is 0. */
     raft_index refused_by_mark;
-    /* If `refused_by_mark` is set, the names of the unavailable voters that may have the missing
-     * entry, separated by commas. */
+    /* If `refused_by_mark` is set, this node cannot get the witness's vote because it lacks a log
+     * entry.  These are the names of the unavailable voters that may have that entry, separated by
+     * commas. */
     char waits_for[128];
     raft_index leader_commit; /* The commit index that the leader has last reported, or 0. */
     char leader_http[ADDRESS_MAX + 1]; /* The leader's client address, or "" if it is unknown. */
@@ -308,7 +319,8 @@ static inline bool node_status_has_revision(const struct node_status *status)
 /* A node's statistics.  The counters are reset to 0 when the process restarts. */
 struct node_stats {
     uint64_t elections_started, terms_led, step_downs, leader_changes;
-    /* How often a new leader became known.  `leader_changes` also counts each loss of a leader. */
+    /* How often this node has learned of a new leader.  `leader_changes` counts those events too,
+     * plus each time that the node lost its leader. */
     uint64_t leaders_seen;
     uint64_t proposals_failed; /* Writes that failed by a timeout, overload or lack of a leader. */
     uint64_t msgs_in[RAFT_MSG_TYPES], msgs_out[RAFT_MSG_TYPES];
@@ -318,7 +330,8 @@ struct node_stats {
     uint64_t snapshot_copies, snapshots_sent, snapshot_chunks_out, snapshot_bytes_out;
     uint64_t snapshots_installed, snapshots_resumed, snapshots_damaged;
     uint64_t snapshot_chunks_in, snapshot_chunks_repeated, snapshot_bytes_in;
-    uint64_t snapshot_ms; /* The total time from requesting snapshots to having installed them. */
+    /* The time from requesting a snapshot until it was installed, summed over all snapshots. */
+    uint64_t snapshot_ms;
     uint64_t scrubs, defrags;
     uint64_t backups, backup_bytes;
     /* The three stages of a write on the leader: from its arrival until it is proposed, from then
@@ -327,7 +340,8 @@ struct node_stats {
     struct histogram batch_entries; /* How many writes the leader proposes together. */
     struct histogram log_us;        /* How long this node's log takes to make entries durable. */
     struct histogram flush_us;      /* How long a write to the state's file takes. */
-    struct histogram round_trip_us; /* How long peers take to answer status reports. */
+    /* The round-trip time of the status reports that this node sends to its peers. */
+    struct histogram round_trip_us;
     uint64_t degraded_handovers, watches, leases, leased_keys, leases_expired;
     /* The number and the size of the past revisions that have not been compacted. */
     uint64_t history_revisions, history_bytes;
@@ -364,8 +378,10 @@ struct node_member {
     uint32_t round_trip_us; /* The round-trip time between this node and the member. */
     int64_t clock_ahead_ms; /* How far the member's wall clock is ahead of this node's. */
     struct measurements measured;
-    uint64_t probes_unanswered; /* Counts the status reports sent while the member was silent. */
-    bool receiving;             /* True while a large message from the member is arriving. */
+    /* How many status reports this node has sent to the member while the member was not answering
+     * them. */
+    uint64_t probes_unanswered;
+    bool receiving;           /* True while a large message from the member is arriving. */
     bool blocked;             /* True if small messages reach the member, but large ones do not. */
     bool narrow;              /* True if messages reach the member only in small packets. */
     struct link_failure link; /* Why this node cannot connect to the member, if it cannot. */
@@ -396,9 +412,10 @@ struct other_cluster {
     bool is_newer; /* True if the other cluster was made from this one. */
 };
 
-/* A *survivor* is a node that still has the data of an earlier cluster, and finds that a different
- * cluster, the *rival*, now runs at the address of one of its voters.  This happens, for example,
- * if the other members have lost their disks (src/node/membership/survivors.h). */
+/* A *survivor* is a node that still has the data of an old cluster, and has found a different
+ * cluster running at the address of one of the old cluster's voters.  That different cluster is
+ * called the *rival*.  This can happen if the old cluster's other members have lost their disks
+ * (src/node/membership/survivors.h). */
 enum { SURVIVOR_PATH_MAX = 255 };
 struct survivor {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
@@ -406,10 +423,11 @@ struct survivor {
     char data_dir[SURVIVOR_PATH_MAX + 1];
     struct raft_position last; /* The last entry of the node's log. */
     bool witness, has_leader;
-    /* The address at which this node last saw the rival cluster. */
+    /* The address at which this surviving node last saw the different cluster (the rival) that now
+     * runs in place of one of its voters. */
     char rival_addr[ADDRESS_MAX + 1];
-    /* False if the other cluster has no leader yet, because it was restored from a backup and still
-     * waits for its members. */
+    /* False if the cluster found at `rival_addr` has no leader yet, because it was restored from a
+     * backup and still waits for its members. */
     bool rival_has_leader;
 };
 
@@ -420,19 +438,22 @@ struct occupant {
     raft_id id;
     raft_incarnation incarnation;
     bool bootstrapping, has_leader;
-    /* True if the occupant's cluster was created by `holdfast recover` or `restore`. */
+    /* True if the answering process belongs to a cluster that was created by `holdfast recover` or
+     * `holdfast restore`. */
     bool has_lineage;
 };
-/* Whether `occupant` belongs to a different cluster that has taken over the address of a voter of
- * this node's cluster.  If so, describes this node in `out`, but leaves out->data_dir empty. */
+/* `occupant` describes the node that has answered at the address of one of this cluster's voters.
+ * Returns true if that node belongs to a different cluster, which has taken over the address.  In
+ * that case, fills `out` with a description of the local `node`, but leaves out->data_dir empty. */
 bool node_is_displaced(const struct node *node, const struct occupant *occupant,
                        struct survivor *out);
-/* Records that the node `survivor` holds the data of an earlier cluster.  It may be this node or
- * another one.  This node's status lists the survivor for at most ten seconds after the latest
- * call. */
+/* Records a report that the node `survivor` still holds the data of an earlier cluster.  `survivor`
+ * may describe this node or another one.  This node's status shows the report for at most ten
+ * seconds, unless the call is repeated. */
 void node_note_survivor(struct node *node, const struct survivor *survivor);
 
-/* What this node knows about the cluster.  A request gets it by setting op->cluster. */
+/* What this node knows about the cluster.  If a request to the node sets op->cluster, the node
+ * fills in this struct when the request completes. */
 struct node_cluster {
     uint32_t n;
     struct node_member at[MEMBERS_MAX];
@@ -450,13 +471,13 @@ struct node_cluster {
 };
 /* Returns the raft address of another node, member or not, or NULL if that node is unknown. */
 const char *node_address(const struct node *node, raft_id id);
-/* Tells the node that the member `id` has been found at the new address `raft_addr`.  The address
- * does not come from a Raft message of that member, so the transport checks the member's identity
- * when it connects there. */
+/* Tells this node that the member `id` has been found at the new address `raft_addr`.  The member
+ * has not reported this address itself in a Raft message, so the address may be wrong.  The
+ * transport checks the member's identity when it connects there. */
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
-/* Tells the node that the node `id` appears in another member's list of members.  If this node does
- * not know `id` as a member, it contacts `id`, which may have joined recently and may now be the
- * leader. */
+/* Call when another member's list of members includes the node `id`.  If the local node does not
+ * know `id` as a member, it contacts `id` at `raft_addr`.  The reason is that `id` may have joined
+ * recently, and may now be the leader. */
 void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr);
 
 const struct identity *node_identity(const struct node *node);

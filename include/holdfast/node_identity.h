@@ -13,8 +13,8 @@ enum { INCARNATION_SIZE = 16 };
  * that a copy of its directory is running. */
 enum { DIRECTORY_KEY_SIZE = 16 };
 
-/* An incarnation is the random id of a data directory.  Returns the 64 bits of it that the Raft
- * core uses, which are never 0. */
+/* An incarnation is the random id of a data directory.  Returns the 64-bit form of that id that the
+ * Raft core uses.  The result is never 0. */
 raft_incarnation raft_incarnation_of(const unsigned char incarnation[INCARNATION_SIZE]);
 
 /* Returns the Raft id of a founding member: a hash of its raft address, never 0.  So all nodes that
@@ -25,10 +25,10 @@ raft_id id_of_address(const char *raft_addr);
  * `ids` does not matter. */
 uint64_t cluster_id_of(const raft_id *ids, uint32_t n);
 
-/* A lineage identifies the original source of a cluster's data, and the time when the cluster
- * inherited that data.  `holdfast recover` and `holdfast restore` create a cluster with the same
- * `origin` as the old cluster, but a later `founded_ms`.  So a node can tell that a newer copy has
- * replaced its cluster. */
+/* Says where a cluster's data originally came from, and when the cluster took that data over.
+ * `holdfast recover` and `holdfast restore` create a new cluster that has the same `origin` as the
+ * old one, but a later `founded_ms`.  By comparing two lineages, a node of the old cluster can tell
+ * that the new cluster has replaced it. */
 struct lineage {
     /* The id of the first cluster in this line of descent, the one that started empty. */
     uint64_t origin;
@@ -38,11 +38,13 @@ struct lineage {
 enum { LINEAGE_TEXT_MAX = 40 };
 
 /* Returns the lineage of a new cluster that is restored or recovered from the data of the cluster
- * `old`.  `written_ms` is when that data was last written.  The result supersedes `old` even if the
- * wall clock, `now_ms`, is behind. */
+ * `old`.  `written_ms` is when that data was last written.  The result's `founded_ms` is normally
+ * the wall-clock time `now_ms`.  It is always later than both `written_ms` and `old.founded_ms`, so
+ * the new cluster counts as newer even if the clock is behind. */
 struct lineage lineage_next(struct lineage old, uint64_t written_ms, uint64_t now_ms);
 bool lineage_supersedes(struct lineage newer, struct lineage older);
-/* Formats a lineage as it appears in files and messages: "57d3a6d5f0c0a1b2/1798430400000". */
+/* Formats a lineage (the id of the original cluster, and the time of the restore or recovery) as it
+ * appears in files and messages: "57d3a6d5f0c0a1b2/1798430400000". */
 void lineage_text(struct lineage lineage, char out[LINEAGE_TEXT_MAX]);
 bool lineage_parse(const char *text, struct lineage *out);
 

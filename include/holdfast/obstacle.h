@@ -24,8 +24,8 @@ struct obstacle {
     const char *label; /* Two or three words for a line of /readyz, such as "leader unknown". */
     const char *why;   /* A sentence that explains the problem to an operator. */
     enum node_part part;
-    /* The error with which the node refuses requests for this reason, or OK if it lets them
-     * wait. */
+    /* The error with which the node refuses requests while it has this problem, or OK if the node
+     * lets the requests wait instead. */
     enum err refusal;
     /* The name of etcd's readiness check that corresponds to this problem, or NULL.  The problem
      * makes /readyz/NAME fail, and /readyz?exclude=NAME ignores the problem. */
@@ -54,8 +54,9 @@ static inline bool obstacles_allow_serving(const struct obstacles *obstacles)
     return obstacles->n == 0;
 }
 
-/* Returns the first obstacle to serving clients that is a real fault, or NULL if there is none.  A
- * permanent obstacle, such as being a witness, is not a fault. */
+/* Returns the first obstacle (a reason why the node cannot serve clients) that is a real fault, or
+ * NULL if there is none.  A permanent obstacle, such as the node being a witness without data, is
+ * not a fault. */
 static inline const struct obstacle *obstacles_first_fault(const struct obstacles *obstacles)
 {
     for (uint32_t i = 0; i < obstacles->n; i++)

@@ -45,42 +45,52 @@
 #include <bsd/sys/queue.h>
 #include <stdatomic.h>
 
-/* The types of requests. The name in parentheses is the member of the union in `struct op` that has
- * the type's parameters and result. */
+/* The types of requests.  Most types have their own member of the union in `struct op`, which holds
+ * the parameters and the result of the request. */
 enum op_type {
-    /* (write) Applies a command through the Raft log. A transaction that only reads bypasses the
-     * log, and is served like a read. */
+    /* Applies a command through the Raft log.  A transaction that only reads bypasses the log, and
+     * is served like a read.  The parameters and the result are in op->write. */
     OP_WRITE,
-    OP_KEEPALIVE, /* (keepalive) Renews a lease at the leader. */
+    /* Renews a lease at the leader.  The parameters and the result are in the op's field
+     * `keepalive`. */
+    OP_KEEPALIVE,
 
     /* The following types are reads. Each waits until this node's state is as recent as the
      * request's `read` field demands. */
     OP_BARRIER, /* Only waits for a recent state, and reads nothing. */
-    OP_GET,     /* (get) Reads one key. */
-    OP_LIST,    /* (list) Reads a page of keys, or counts the keys. */
-    OP_HISTORY, /* (history) Reads a page of past changes, newest first. */
-    /* (resolve) Converts the time or revision in `read.at` to a revision and its time stamp. */
+    OP_GET,     /* Reads one key.  Uses the member `get` of struct op. */
+    /* Reads a page of keys, or counts the keys.  Its parameters and result are in `op->list`. */
+    OP_LIST,
+    OP_HISTORY, /* Reads a page of past changes, newest first.  Uses `op->history`. */
+    /* Converts the time or revision in `read.at` to a revision and its time stamp.  The arguments
+     * and the result are in the member `resolve` of struct op. */
     OP_RESOLVE,
-    OP_AUTH_LIST,  /* (auth) Lists the roles and tokens. */
-    OP_LEASE_GET,  /* (lease) Reads one lease and a page of its keys. */
-    OP_LEASE_LIST, /* (leases) Reads a page of leases. */
+    OP_AUTH_LIST,  /* Lists the roles and tokens, in op->auth. */
+    OP_LEASE_GET,  /* Reads one lease and a page of its keys.  Uses `op->lease`. */
+    OP_LEASE_LIST, /* Reads a page of leases into op->leases. */
 
-    /* (watch) Waits for changes to a range of keys. If the deadline passes first, the request ends
-     * with OK and no changes. */
+    /* Waits for changes to a range of keys, using op->watch.  If the deadline passes first, the
+     * request ends with OK and no changes. */
     OP_WATCH,
     /* Makes the node look for cancelled watches within milliseconds, and end them. This request
      * itself completes immediately. */
     OP_SCAN_WATCHES,
-    /* Completes immediately. It only serves to fill in the request's `status`, `cluster` and
-     * `stats`. */
+    /* Does no work, and completes immediately.  Submit it just to have the node fill in the
+     * request's `status`, `cluster` and `stats`. */
     OP_STATUS,
-    OP_INFO,        /* (info) Gets the members' health and progress from the leader. */
-    OP_CHANGE,      /* (change) Changes the cluster's membership, or transfers leadership. */
-    OP_BACKUP_OPEN, /* (backup_open) Creates a snapshot of everything applied so far. */
-    /* (backup_read) Reads a range of bytes from the snapshot that OP_BACKUP_OPEN has created. */
+    /* Gets the members' health and progress from the leader.  The result is in `op->info`. */
+    OP_INFO,
+    OP_CHANGE, /* Changes the cluster's membership, or transfers leadership.  Uses `op->change`. */
+    OP_BACKUP_OPEN, /* Creates a snapshot of everything applied so far.  Uses `op->backup_open`. */
+    /* Reads a range of bytes from the snapshot that OP_BACKUP_OPEN has created.  The parameters and
+     * the result are in `op->backup_read`. */
     OP_BACKUP_READ,
-    OP_BACKUP_CLOSE, /* (backup_close) Releases the snapshot, and completes immediately. */
-    OP_DEFRAG,       /* (defrag) Replaces this node's files by copies without free pages. */
+    /* Releases the snapshot that OP_BACKUP_OPEN has created, and completes immediately.  Its
+     * parameters are in op->backup_close. */
+    OP_BACKUP_CLOSE,
+    /* Replaces this node's files by copies without free pages.  This request uses the member
+     * `defrag` of struct op. */
+    OP_DEFRAG,
 };
 
 /* ---- writes */
@@ -88,9 +98,9 @@ enum op_type {
 struct write_op {
     /* The submitter sets the following fields. */
 
-    /* The encoded command.  The node adds the client's identity to the command's header.  If this
-     * is NULL, the write fails with ERR_TOO_LARGE, because the encoders return NULL for input that
-     * is too large. */
+    /* The encoded command.  The node adds the client's identity to the command's header.  The
+     * encoders return NULL for input that is too large, so a NULL `command` makes the write fail
+     * with ERR_TOO_LARGE. */
     struct blob *command;
     /* The tracing context that a follower passes to the leader with the command. It is empty, or
      * has FORWARD_TRACE_SIZE bytes. */
@@ -140,9 +150,9 @@ struct write_op {
      * must be stored under its idempotency key would not. */
     enum err space_err;
     bool is_revert;
-    /* The cost class with which the write will be proposed.  It begins as NOT_EXPENSIVE.  If
-     * applying the write reads or returns too much for that class, the write is proposed again in
-     * an expensive class. */
+    /* How much reading, or how large a result, the write is allowed when it is applied.  A write is
+     * first proposed as NOT_EXPENSIVE.  If it exceeds the limits of that class, it changes nothing,
+     * and is proposed again in a class with higher limits. */
     enum write_cost cost;
     /* While an expensive write is queued, its size counts against this budget.  NULL if the write
      * does not count against a budget. */
@@ -159,8 +169,8 @@ struct write_op {
     struct kv_result stored_one;
 };
 
-/* A keepalive request.  It is forwarded to the leader as a command, so the node uses op->write as
- * well as this struct. */
+/* A request to renew a lease.  The node forwards it to the leader in the same way as a write, so it
+ * uses op->write as well as this struct. */
 struct keepalive_op {
     /* The submitter sets the following fields. */
     uint64_t lease;
@@ -181,35 +191,36 @@ enum consistency {
     /* Reads this node's state without asking the leader.  After a restart, the result may even be
      * older than results that this node returned before the restart. */
     CONSISTENCY_STALE,
-    /* Reads this node's state without asking the leader.  After a restart, that state may be older
-     * than what the node has served before.  Until the node has caught up again, the read is
-     * therefore done as a linearizable read. */
+    /* Reads this node's state without asking the leader, but never returns older data than this
+     * node has served before.  After a restart, the state may be older than that.  So until the
+     * node has caught up again, the read is done as a linearizable read. */
     CONSISTENCY_SERIALIZABLE,
     /* The read is linearizable while a leader is known. Without a leader, it is treated as
      * CONSISTENCY_SERIALIZABLE instead of failing. */
     CONSISTENCY_AVAILABLE,
 };
 
-/* The stage of a request that waits for this node's state to be recent enough.  It says what
+/* Some requests wait until this node's state is recent enough.  This enum says what
  * src/node/requests/reads.c does with the request once the wait is over. */
 enum read_stage {
     READ_STATE,
     /* The read is too large to do at once, so it proceeds in parts, over several iterations of the
      * event loop. */
     READ_LARGE,
-    /* A follower has asked the leader for a read index. The request completes as soon as that index
-     * is confirmed, and reads nothing. */
+    /* The request comes from a follower, which has asked this node, the leader, for a read index.
+     * It reads no data, and completes as soon as the index is confirmed. */
     READ_INDEX_ONLY,
-    /* The request, which may be of any type, has not started yet. It first waits until this node
-     * has applied everything that was committed when it arrived. */
+    /* The request has not started yet, and need not be a read.  It first waits until this node has
+     * applied every entry that was committed when the request arrived. */
     READ_ADMISSION,
     /* The permission check has failed against this node's state, which may be out of date.  The
      * request waits until this node has caught up, and is then checked again. */
     READ_AUTH_RECHECK,
 };
 
-/* Selects the state that a request reads.  Every request has this struct, because even a request
- * that is not a read may have to wait until the node's state is up to date. */
+/* Says which revision of the store a request reads, and how up to date it must be.  Writes and
+ * other requests have this struct too, because they may also have to wait until this node has
+ * caught up. */
 struct read_point {
     /* The submitter sets the following fields. */
     enum consistency consistency;
@@ -227,12 +238,12 @@ struct read_point {
      * converts this point to a revision.  An age such as "15m" counts back from this node's
      * clock. */
     struct when at;
-    /* OP_GET and OP_LIST also see the first `sub` changes of the revision after `revision`. That
-     * shows the state in the middle of a transaction. */
+    /* If not 0, OP_GET and OP_LIST read the state in the middle of a transaction.  They see
+     * everything up to `revision`, plus the first `sub` changes of the next revision. */
     uint32_t sub;
-    /* True if this OP_GET or OP_LIST continues an earlier read, for example with the next page. It
-     * may then read a revision that was compacted meanwhile, and this node postpones deleting that
-     * revision for a while. */
+    /* True if this OP_GET or OP_LIST continues an earlier read, for example to get the next page.
+     * The request may then read a revision that has been compacted since the earlier read.  The
+     * node postpones deleting that revision for a while. */
     bool resumed;
 
     /* The node returns the result of a read in the following fields.  Other requests leave them
@@ -251,11 +262,12 @@ struct read_point {
     /* The remaining fields are private to the node. */
     enum read_stage stage;
     raft_index index; /* The read index: the read waits until this log entry is applied. */
-    /* The position in the history as of which OP_GET or OP_LIST reads.  It is fixed when the read
-     * begins, and its revision is 0 until then. */
+    /* OP_GET and OP_LIST read the state as it was at this position in the history.  The position is
+     * chosen when the read begins.  Until then, `view.revision` is 0. */
     struct kv_position view;
-    /* The request's original deadline, saved while the stage READ_AUTH_RECHECK uses a shorter
-     * one. */
+    /* A request that was denied a permission waits for this node to catch up, and is then checked
+     * again (READ_AUTH_RECHECK).  That wait has a shorter deadline, so the request's original
+     * deadline is saved here. */
     uint64_t saved_deadline_ms;
     /* If not 0, an OP_GET needs disk pages that are being read in the background. It tries again
      * when the state store's counter `pages_fetched` has reached this value. */
@@ -283,8 +295,9 @@ struct list_op {
     struct blob *after; /* Owns the bytes of query.after for op_next_page. Private to the node. */
 };
 
-/* For the first page of the history, set the request's `read.revision` to 0.  For each later page,
- * set it to the revision that the first page reported. */
+/* A request for one page of the history of changes.  For the first page, set the op's
+ * `read.revision` to 0.  For each later page, set it to the revision that the first page
+ * reported. */
 struct history_op {
     struct history_query query; /* The submitter sets the query. */
     struct history_result page; /* The node returns the changes here. */
@@ -298,9 +311,11 @@ struct resolve_op {
 
 struct auth_list_op {
     /* The submitter sets `own` and `user`. */
-    bool own; /* If true, the result has only the caller's own token, if any, and its roles. */
-    /* If `own` is set and the caller is the node itself (CREDENTIAL_NODE), the caller has no token.
-     * The result then has the token with this name instead. */
+    /* If true, the result lists only the token that the caller used, if any, and that token's
+     * roles. */
+    bool own;
+    /* The name of the token to return if `own` is set and the request comes from the node itself
+     * (CREDENTIAL_NODE).  The node has no token of its own. */
     struct slice user;
 
     struct auth_list *list; /* The node returns the roles and tokens here. */
@@ -336,8 +351,8 @@ struct lease_get_op {
 struct lease_list_op {
     /* The submitter sets `after` and `limit`. */
 
-    /* The page has only leases with ids above this. The node advances the field to the end of the
-     * page. */
+    /* Only leases with a higher id than this are listed.  The node then advances this field past
+     * the leases of this page, so that the same request can fetch the next page. */
     uint64_t after;
     uint32_t limit; /* The most leases to return, from 1 to PAGE_KEYS_MAX. */
 
@@ -351,21 +366,24 @@ struct lease_list_op {
 
 /* The state of one client's watch: a range of keys, and a position in the history of changes.
  *
- * A watch is a series of OP_WATCH requests with the same cursor. Each request returns the next
- * changes, about WATCH_BYTES of them, and advances the position. So no change is lost or repeated,
- * and a slow client holds no memory in the node. A request returns whole revisions, unless one
- * revision exceeds WATCH_REVISION_BYTES. Between two requests, the submitter may move `next` back
- * to a change that it has already received.
+ * A watch is a series of OP_WATCH requests with the same cursor.  Each request returns about
+ * WATCH_BYTES of the next changes, and advances the position.  So no change is lost or repeated,
+ * and a slow client holds no memory in the node.
  *
- * The first request fails with ERR_COMPACTED if `next` is before the compaction revision. Changes
- * of the compaction revision itself come without their previous versions. Later requests can read
- * compacted changes too, until this node has deleted them from its file. */
+ * A request returns whole revisions, unless one revision exceeds WATCH_REVISION_BYTES.  Between two
+ * requests, the submitter may move `next` back to a change that it has already received.
+ *
+ * The first request fails with ERR_COMPACTED if `next` is before the oldest revision that
+ * compaction has kept.  The changes of that oldest revision come without their previous versions.
+ * Later requests of the same watch can still read compacted changes, until this node has deleted
+ * them from its file. */
 struct watch_cursor {
     /* The watch covers keys with lower <= key < upper. An empty `upper` means no upper bound. */
     struct slice lower, upper;
     /* If not empty, only keys that match this pattern (pattern.h) are reported. */
     struct slice match;
-    /* The position of the first change that the node has not examined yet. */
+    /* The first change that the node has not examined yet, given as a revision and a number within
+     * that revision. */
     struct kv_position next;
     bool previous;  /* If true, each change comes with the version that it replaced. */
     bool keys_only; /* If true, the changes come without values. */
@@ -376,8 +394,9 @@ struct watch_cursor {
      * seconds. */
     bool needs_leader;
 
-    /* With `previous`, only changes from this revision on come with the version that they replaced.
-     * The submitter leaves this at 0, and the node sets it during the watch's first request. */
+    /* If `previous` is set, this is the first revision whose changes come with the version that
+     * they replaced.  Earlier changes come without it.  The submitter leaves this field at 0, and
+     * the node sets it during the watch's first request. */
     uint64_t previous_from;
 };
 
@@ -391,7 +410,8 @@ struct watch_op {
 
     /* The remaining fields are private to the node (src/node/requests/watches.c). */
     struct topic *topic;
-    bool is_new; /* True until the node has looked for changes for this request once. */
+    /* True until the node has made its first search for changes that match this request. */
+    bool is_new;
     TAILQ_ENTRY(op) link;
 };
 
@@ -399,7 +419,8 @@ struct watch_op {
 
 struct info_op {
     struct leader_view *view; /* The node returns the leader's description of the cluster here. */
-    /* On a follower, the id of the message that asks the leader. Private to the node. */
+    /* A follower must ask the leader for this information, and this is the id of its request.  The
+     * field is private to the node. */
     uint64_t request;
 };
 
@@ -413,8 +434,9 @@ enum change_stage {
     CHANGE_PROPOSED,
     /* This follower has sent the request to the leader, and waits for the reply. */
     CHANGE_FORWARDED,
-    /* The request waits until a node other than `old_leader` leads. The old leader gives up at
-     * `transfer_until_ms`. */
+    /* The request waits for a leadership transfer, until a node other than `old_leader` is the
+     * leader.  If `old_leader` still leads at `transfer_until_ms`, the request fails with
+     * ERR_TIMEOUT. */
     CHANGE_TRANSFERRING,
 };
 
@@ -443,13 +465,14 @@ struct change_op {
  * space that the backup holds. Further reads then fail. Backup requests ignore their deadline, but
  * a request that waits to open a backup can be cancelled. */
 
-/* The node sets both fields. Pass `id` to OP_BACKUP_READ and OP_BACKUP_CLOSE. */
+/* The result of OP_BACKUP_OPEN.  The node sets both fields.  Pass `id` to OP_BACKUP_READ and
+ * OP_BACKUP_CLOSE. */
 struct backup_open_op {
     uint64_t id;
     struct snapshot_info info;
 };
 
-/* Only one read may be pending for each backup. */
+/* A request to read part of an open backup.  Only one read may be pending for each backup. */
 struct backup_read_op {
     /* The submitter sets `id`, `offset` and `size`. */
     uint64_t id, offset;
@@ -482,19 +505,20 @@ struct defrag_op {
 struct op {
     /* The submitter sets the fields from `type` to `user`. */
     enum op_type type;
-    /* If true, and another node with a known HTTP address leads, the request fails at once with
-     * `elsewhere` set. The caller can then redirect its client to the leader. */
+    /* If true, only the leader should serve this request.  If another node leads and its HTTP
+     * address is known, the request fails at once with `elsewhere` set.  The caller can then
+     * redirect its client to the leader. */
     bool at_leader;
-    /* Any thread may set this at any time to cancel the request. A read or a write then soon fails
-     * with ERR_OVERLOADED or ERR_NO_LEADER. A write that may already have been applied is not
-     * cancelled. A watch ends as if its deadline had passed. */
+    /* Any thread may set this at any time to cancel the request.  A cancelled read or write soon
+     * fails with ERR_OVERLOADED or ERR_NO_LEADER, except that a write ignores the flag if it may
+     * already have been applied.  A cancelled watch ends as if its deadline had passed. */
     atomic_bool cancelled;
     uint64_t deadline_ms; /* When the request times out, on the monotonic clock. */
-    /* Any number that identifies the client. Clients take turns at large reads and expensive
-     * writes, so that one client cannot starve the others. */
+    /* Any number that identifies the client.  The node serves the large reads and expensive writes
+     * of different clients in turn, so that one client cannot starve the others. */
     uint64_t client;
-    /* The identity that the client claims. The comment "Authorization" after this struct has the
-     * rules. */
+    /* The client's credential, which the node checks.  The comment titled "Authorization", below
+     * this struct, describes the checks. */
     struct credential credential;
     /* Permissions that the request requires in addition to those that its type implies. */
     struct auth_need need;
@@ -550,38 +574,42 @@ struct op {
 /* Authorization
  *
  * A request with CREDENTIAL_UNCHECKED needs no permissions, but is refused if auth was enabled
- * through etcd's API. CREDENTIAL_ROOT may do everything while its token is valid. Other requests
- * fail with ERR_UNAUTHENTICATED if the token is unknown or expired, or its secret is wrong. They
- * fail with ERR_FORBIDDEN unless the client has these permissions in the state that the request
- * sees:
+ * through etcd's API.  CREDENTIAL_ROOT may do everything while its token is valid.  Other client
+ * requests fail with ERR_UNAUTHENTICATED if the token is unknown or expired, or its secret is
+ * wrong.  They fail with ERR_FORBIDDEN unless the client has these permissions in the state that
+ * the request sees:
  *
- *     GET                     read on the key
- *     LIST                    read on the query's whole range
- *     HISTORY                 read on the key or the prefix
- *     LEASE_GET               read on each key of the page
- *     KEEPALIVE               write on all keys of the lease, unless `query_only` is set
- *     WATCH                   read on its range, checked on completion and when roles change
- *     AUTH_LIST               AREA_AUTH; with `own`, any valid identity is enough
- *     WRITE                   those of each operation, checked when the write is applied.  A get
- *                             needs read, and a prefix delete needs write on the prefix.  A
- *                             transaction also needs those of its comparisons, and of the branch
- *                             not taken.  Changing roles or tokens needs AREA_AUTH.  Ending a
- *                             lease, or binding a key to it, needs write on all its keys
- *     CHANGE                  AREA_MEMBERS
- *     BACKUP_OPEN and _READ   AREA_BACKUP
- *     DEFRAG                  AREA_OPERATE
- *     any type                also the permissions in the request's `need` field
+ *   request type            required permission
+ *   GET                     read on the key
+ *   LIST                    read on the query's whole range
+ *   HISTORY                 read on the key or the prefix
+ *   LEASE_GET               read on each key of the page
+ *   KEEPALIVE               write on all keys of the lease, unless `query_only` is set
+ *   WATCH                   read on its range, checked on completion and when roles change
+ *   AUTH_LIST               AREA_AUTH; with `own`, any valid identity is enough
+ *   WRITE                   see below
+ *   CHANGE                  AREA_MEMBERS
+ *   BACKUP_OPEN and _READ   AREA_BACKUP
+ *   DEFRAG                  AREA_OPERATE
+ *   any type                also the permissions in the request's `need` field
  *
- * The node checks a request when it is submitted, and again against the state that it reads. The
- * local state may lag. So before the node reports a denial, it catches up with the leader and
- * checks once more. That takes at most a few election timeouts, and at most AUTH_RECHECKS_MAX
- * requests can wait for it at a time.
+ * A WRITE is checked when it is applied, and needs the permission for each of its operations.  For
+ * example, a get needs read, and a prefix delete needs write on the prefix.  A transaction also
+ * needs the permissions for its comparisons, and for the branch that is not taken.  Ending a lease,
+ * or binding a key to it, needs write on all keys of the lease.  Changing roles or tokens needs
+ * AREA_AUTH.
+ *
+ * The node checks a request when it is submitted, and again against the state that the request
+ * reads.  The local state may be outdated.  So before the node reports a denial, it catches up with
+ * the leader and checks once more.  Catching up takes at most a few election timeouts, and at most
+ * AUTH_RECHECKS_MAX requests can wait for it at a time.
  *
  * A linearizable read, a write and a CHANGE see every change to roles and tokens that was
- * acknowledged before their submission. Backups, INFO and STATUS are checked only against the local
- * state. To check them against the latest state, first submit a BARRIER with the same `need`.
+ * acknowledged before their submission.  Backups, INFO and STATUS are checked only against the
+ * local state.  To check them against the latest state, first submit a BARRIER with the same
+ * `need`.
  *
- * To change roles and tokens, submit an OP_WRITE with a command such as command_encode_role. That
+ * To change roles and tokens, submit an OP_WRITE with a command such as command_encode_role.  That
  * works even if auth is off. */
 
 /* Frees everything that the request owns, and zeroes its union. Shared fields such as `type` and
@@ -593,9 +621,9 @@ void op_clear_result(struct op *op);
 /* Turns a completed OP_LIST or OP_LEASE_GET into the request for its next page, and frees the
  * current page. Call only if the page has `more` set. An OP_LIST continues at the same revision. */
 void op_next_page(struct op *op);
-/* Makes an OP_GET or OP_LIST continue an earlier request, by reading the keys as they were at the
- * position `view` in the history.  The caller takes `view` from the earlier request, or from a
- * struct kv_result. */
+/* Makes an OP_GET or OP_LIST continue an earlier request, by reading the keys at the same point in
+ * the history.  `view` names that point by a revision and a change within it (kv.h).  The caller
+ * takes `view` from the earlier request, or from a struct kv_result. */
 static inline void op_read_at(struct op *op, struct kv_position view)
 {
     op->read.revision = view.revision - 1;
@@ -603,7 +631,8 @@ static inline void op_read_at(struct op *op, struct kv_position view)
     op->read.resumed = true;
 }
 
-/* Both functions store a copy of their argument in the request. `why` may be NULL. */
+/* These two functions store a copy of `result` or of the error message `why` in the request.  `why`
+ * may be NULL. */
 void op_set_write_result(struct op *op, const struct command_result *result);
 void op_set_why(struct op *op, const char *why);
 

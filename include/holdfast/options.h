@@ -23,8 +23,9 @@ struct duration_range {
     uint64_t min_ms, max_ms;
 };
 
-/* The protections that --optional names.  The node offers each of them, but also accepts clients or
- * peers that do not use it.  So a running cluster can turn a protection on node by node. */
+/* The security features that --optional names.  The node offers each of them, but also accepts
+ * clients or peers that do not use it.  That lets an operator turn on TLS or authentication in a
+ * running cluster, one node at a time. */
 struct optional_protections {
     bool peer_tls, client_tls, auth;
 };
@@ -61,7 +62,8 @@ struct options {
     /* True if the node joins again as a new member after it was removed or has lost its data. */
     bool rejoin;
     bool witness; /* True if the node is a witness: a member that votes, but stores no data. */
-    /* The parent of the node's own data directory, which is `data_dir`/`id`. */
+    /* The directory that contains the node's own data directory.  The node's files are in
+     * `data_dir`/`id`. */
     char data_dir[OPTION_PATH_MAX];
     size_t storage; /* A value of enum storage_kind. */
     uint64_t auth_token_ttl_ms;
@@ -118,8 +120,8 @@ struct options {
     uint64_t stop_timeout_ms;
     /* The URL of the OpenTelemetry collector that receives traces. */
     char trace_url[OPTION_PATH_MAX];
-    /* How many in a million requests start a new trace, among those that arrive without a trace
-     * context. */
+    /* The sampling rate for requests that arrive without a trace context: this many in a million
+     * start a new trace. */
     uint64_t trace_per_million;
     uint64_t degraded_after_ms;
     uint64_t slow_ms; /* Requests that take at least this long are logged.  With 0, none are. */

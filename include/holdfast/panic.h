@@ -24,9 +24,9 @@ enum exit_status {
     EXIT_STATUS_REFUSED = 77,
 };
 
-/* The end of every message about damaged files.  It names no command, because the right repair
- * depends on which other copies of the data exist.  The server and `holdfast doctor` add the
- * commands (src/server/directory_advice.c). */
+/* Every message about damaged files ends with this text.  The text suggests no repair command,
+ * because the right repair depends on which other copies of the data exist.  The server and
+ * `holdfast doctor` add suitable commands themselves (src/server/directory_advice.c). */
 #define DAMAGE_ADVICE "keep these files, and see DAMAGED DATA in holdfast-server(8)"
 
 /* Logs the location and the condition of a failed ASSERT, and exits with EXIT_STATUS_BUG.  A build

@@ -18,12 +18,14 @@ enum {
  * a bitmap of `words` 64-bit words. */
 struct pattern {
     size_t words, last_state;
-    /* The states that stay active when a byte of the key is read, because a star follows them in
-     * the pattern.  stays[1] is used if the byte is `/`, and has only the states followed by `**`.
-     * stays[0] is used for all other bytes. */
+    /* The states that stay active when a byte of the key is read, because a star in the pattern
+     * absorbs the byte.  stays[0] applies to all bytes except `/`, and has the states that are
+     * followed by `*` or `**`.  stays[1] applies to `/`, and has only the states that are followed
+     * by `**`. */
     uint64_t stays[2][PATTERN_WORDS_MAX];
-    /* A bitmap of states for each of the 256 byte values.  Bit N is set if the pattern's Nth
-     * literal is that byte.  Reading the byte then leads from state N - 1 to state N. */
+    /* For each of the 256 byte values, a bitmap of the automaton's states that this byte leads
+     * into.  Bit N is set if the byte equals the Nth literal byte of the pattern.  Reading it then
+     * leads from state N - 1 to state N. */
     uint64_t enters[256 * PATTERN_WORDS_MAX];
 };
 

@@ -35,19 +35,19 @@ struct link_failure {
      * has failed. */
     const char *step;
     char why[256];
-    /* True if messages reach the peer nevertheless, over a connection that the peer has opened to
-     * this node. */
+    /* True if this node's messages reach the peer in spite of the failure, because the peer has
+     * opened a connection to this node. */
     bool calls_back;
 };
 
 struct link_status {
-    /* The bytes queued for the peer on the bulk connection that have not been passed to the kernel
-     * yet. */
+    /* The number of bytes that are queued for the peer but not yet passed to the kernel.  Only the
+     * connection for log entries and forwarded writes (LANE_BULK) counts. */
     uint64_t backlog_bytes;
     /* True if a large message from the peer is still arriving, and some of its bytes were read
      * within the last second. */
     bool receiving;
-    /* For how long large messages have failed to reach the peer, or 0 if they arrive. */
+    /* How long large messages have been failing to reach the peer, or 0 if they do reach it. */
     uint64_t blocked_ms;
     /* True if the network drops large packets to the peer, so that this node sends all messages in
      * small TCP segments. */
@@ -71,8 +71,9 @@ struct network_ops {
     void (*set_peer)(struct network *, raft_id id, const char *address);
     /* Removes a peer, and drops the frames queued for it.  Does nothing if the id is unknown. */
     void (*forget_peer)(struct network *, raft_id id);
-    /* Describes the connections to a peer in `out`, which the caller must have zeroed.  `status` is
-     * NULL in a network that has no connections or queues to report on. */
+    /* Describes the connections to a peer in `out`, which the caller must have zeroed.  This
+     * function pointer is NULL in a network implementation that has no connections or queues to
+     * report on. */
     void (*status)(struct network *, raft_id id, struct link_status *out);
 };
 
@@ -80,7 +81,8 @@ struct network {
     const struct network_ops *ops;
 };
 
-/* The node's answer to the network when the network delivers a peer's messages (on_body). */
+/* What the node returns from the callback on_body, through which the network delivers a peer's
+ * messages. */
 enum verdict {
     VERDICT_ACCEPTED,
     VERDICT_LATER, /* The node has ignored the peer's messages for now.  The peer will try again. */
@@ -118,21 +120,22 @@ struct network_events {
     /* Reports that `peer` refused this node's connection, for the reason `why`.  The frames queued
      * for the peer then go to on_unsent. */
     void (*on_refused)(void *arg, raft_id peer, const char *why);
-    /* Fills *out with the facts that decide which process must stop if two run on copies of this
-     * node's data directory.  Returns false if the directory's secret key is not on disk yet. */
+    /* If two processes run on copies of this node's data directory, one of them must stop.  This
+     * callback fills *out with this process's facts for that decision, such as its term and commit
+     * index.  Returns false if the directory's secret key is not on disk yet. */
     bool (*get_standing)(void *arg, struct standing *out);
-    /* Reports that another process runs on a copy of this node's data directory, and that the other
-     * process is the one that may continue (src/peer/claim.h).  `peer` is the member that delivered
-     * the proof of this.  This node must stop taking part in the cluster. */
+    /* Reports that a second process is running on a copy of this node's data directory, and that
+     * only the second process may continue (src/peer/claim.h).  This node must stop taking part in
+     * the cluster.  `peer` is the member that delivered the proof of the conflict. */
     void (*on_outranked)(void *arg, raft_id peer);
     void *arg;
 };
 
 enum { REFUSAL_MAX = 1024 };
-/* A refused node must be able to recognize two of the reasons.  For these, the text of the refusal
- * begins with a fixed word.  "replaced" means that the node's data directory is not the one that
- * the cluster's configuration records.  "duplicate" means that another process runs on a copy of
- * the node's data directory. */
+/* When a peer refuses a node's connection, it sends the reason as text.  The refused node must be
+ * able to recognize two of the reasons, so their texts begin with a fixed word:
+ *   "replaced"    the node's data directory is not the one in the cluster's configuration
+ *   "duplicate"   another process runs on a copy of the node's data directory */
 #define REFUSAL_REPLACED "replaced"
 #define REFUSAL_DUPLICATE "duplicate"
 

@@ -36,8 +36,9 @@ void progress_text(const char *what, const struct task_progress *progress,
 
 enum { PROGRESS_LINE_EVERY_MS = 200 };
 
-/* Updates the progress line, at most every PROGRESS_LINE_EVERY_MS, so a loop may call this for each
- * item.  The rate is measured from the first call, and again after each progress_line_clear. */
+/* Updates the progress line.  The line is redrawn at most once every PROGRESS_LINE_EVERY_MS, so a
+ * loop may call this for each item.  The speed shown in the line is measured from the first call,
+ * and starts over after each progress_line_clear. */
 void progress_line_show(const char *what, uint64_t done, uint64_t total, const char *unit);
 void progress_line_print(const char *text);
 /* Erases the progress line.  Call this before printing anything else. */

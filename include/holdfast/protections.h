@@ -12,9 +12,9 @@
 /* Returns which protections these options make mandatory (authentication of clients, TLS between
  * nodes), as bits of enum recorded_protection. */
 uint64_t server_protections(const struct options *options);
-/* Checks that a node with these options may serve the restored or recovered state `sm`.  If the
- * state comes from a cluster that required authentication, and the options would leave the data
- * unprotected, returns false with a message in `why` (WHY_MAX bytes). */
+/* Checks that a node with these options may serve the restored or recovered state `sm`.  Returns
+ * false, with a message in `why` (WHY_MAX bytes), if the state's original cluster required
+ * authentication and these options would leave the data unprotected. */
 bool server_check_protections(const struct options *options, const struct statemachine *sm,
                               char *why);
 

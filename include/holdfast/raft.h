@@ -2,19 +2,23 @@
  *
  * The caller passes one event at a time to raft_step, and gets back an update, which says what the
  * caller must write, send and apply.  The core does no I/O, reads no clock and allocates nothing.
- * It never sees the payload of an entry, and keeps only each entry's term.  The memory that an
- * event points to is borrowed for the call.  An update owns no memory, and the next call overwrites
- * all of it.  Only one thread at a time may use a struct raft.
+ * It never sees the payload of an entry, and keeps only each entry's term.
  *
- * Disk writes are asynchronous.  The core gives each write a sequence number, its ticket, and each
- * outgoing message names the ticket that must be durable before the message is sent.  For example,
- * the leader of three servers has 4 entries:
+ * The memory that an event points to is borrowed for the call.  An update owns no memory, and the
+ * next call overwrites all of it.  Only one thread at a time may use a struct raft.
  *
- *     event                          update
- *     RAFT_PROPOSE, 1 entry          save entry 5 with ticket 9; send appends now;
- *                                    send itself "match 5" once ticket 9 is durable
- *     RAFT_RECV, its own "match 5"   nothing: one of three is no majority
- *     RAFT_RECV, server 2 "match 5"  RAFT_COMMITTED, commit 5: apply entry 5
+ * Disk writes are asynchronous.  The core gives each write a sequence number, called a ticket.
+ * Each outgoing message names the ticket of the write that must be durable before the message is
+ * sent.
+ *
+ * In this example, the leader of three servers has 4 entries and adds a fifth.  "match 5" is a
+ * reply that says that its sender has stored the entries up to 5.
+ *
+ *   event                          update
+ *   RAFT_PROPOSE, 1 entry          save entry 5 with ticket 9; send appends now;
+ *                                  send itself "match 5" once ticket 9 is durable
+ *   RAFT_RECV, its own "match 5"   nothing: one of three is no majority
+ *   RAFT_RECV, server 2 "match 5"  RAFT_COMMITTED, commit 5: apply entry 5
  *
  * "The paper", with its sections (§) and figures, is Ongaro and Ousterhout, "In Search of an
  * Understandable Consensus Algorithm (Extended Version)".  "The thesis" is Ongaro, "Consensus:
@@ -45,8 +49,8 @@ enum {
     /* The most distinct terms that the core remembers for its log.  Beyond that, the core treats
      * the entries of the oldest term as compacted. */
     RAFT_RUNS_MAX = 4096,
-    /* The most reads that may wait for a majority to confirm the leader.  Further reads get
-     * RAFT_BUSY. */
+    /* The most linearizable reads that may wait for a majority to confirm that this server still
+     * leads.  Further reads get RAFT_BUSY. */
     RAFT_READS_MAX = 256,
     RAFT_INFLIGHT_MAX = 64, /* The most unacknowledged appends to one follower. */
     /* The most messages that one call of raft_step can produce. */
@@ -56,9 +60,11 @@ enum {
      * this interval. */
     RAFT_MARK_SAVE_MS = 60 * 1000,
     /* The core keeps at most this many configurations after the latest one that it knows to be
-     * committed.  Beyond that limit it drops the oldest.  This is safe because a leader appends a
-     * configuration only after the previous one is committed, so a log truncation can erase only
-     * the newest. */
+     * committed.  Beyond that limit it drops the oldest, which is never needed again.
+     *
+     * An older configuration is needed only if a log truncation erases the later ones.  But a
+     * truncation can erase only the newest, because a leader appends a configuration only after the
+     * previous one is committed. */
     RAFT_CONFIGS_MAX = 64,
 };
 
@@ -88,9 +94,11 @@ enum raft_status {
 
 enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER };
 
-/* A cluster configuration (paper §6).  A joint configuration, "C_old,new", needs a majority of the
- * old voters and a majority of the new voters for every decision.  It contains the whole new
- * configuration (the members that are not `leaving`), so any leader can finish the change. */
+/* A cluster configuration (Raft paper §6).
+ *
+ * While the members are being changed, the configuration may be joint ("C_old,new").  Every
+ * decision then needs a majority of the old voters and a majority of the new voters.  The members
+ * that are not `leaving` make up the new configuration, so any leader can finish the change. */
 struct raft_members {
     uint32_t n;
     bool joint;
@@ -113,9 +121,9 @@ struct raft_members {
         /* A witness stores no log and never leads.  It only remembers the index and term of the
          * last entry that it has acknowledged (docs/internals/WITNESS.md). */
         bool witness;
-        /* The id of the member's data directory.  Replies that come from another directory are
-         * ignored, so a member that lost its disk does not count.  0 accepts any directory.  Once
-         * set, the value never changes. */
+        /* The id of the member's data directory.  A member that has lost its disk replies with a
+         * different id, and those replies are ignored.  With 0, replies from any directory are
+         * accepted.  Once set, the value never changes. */
         raft_incarnation incarnation;
     } at[RAFT_MEMBERS_MAX];
 };
@@ -230,39 +238,43 @@ struct raft_msg {
             /* If `ok`, the follower's log is durable and matches the leader's up to this index.
              * Otherwise this is the `prev` of the refused append. */
             raft_index match;
-            /* After a refusal, the logs can agree at most up to this index, so the leader retries
-             * from there (paper §5.3). */
+            /* If the append was refused, the follower's log can match the leader's at most up to
+             * this index.  The leader retries from there (paper §5.3). */
             raft_index conflict;
             /* The term of the follower's entry at `conflict`, or 0 if the follower has no such
              * entry. */
             raft_term conflict_term;
         } append_reply;
-        /* The follower commits up to `commit` only if its own entry there has the term
-         * `commit_term`.  By Log Matching (paper §5.3), the two logs are then identical up to that
-         * entry. */
+        /* A heartbeat carries the leader's commit index.  The follower commits up to `commit` only
+         * if its own entry at that index has the term `commit_term`.  By Log Matching (paper §5.3),
+         * the two logs are then identical up to that entry. */
         struct {
             raft_index commit;
             raft_term commit_term;
             /* The number of this round of heartbeats, which the reply echoes.  The leader's process
              * never reuses a number. */
             uint64_t round;
-            /* Echoes the newest `ping` from this follower's heartbeat replies, or is 0.  The
-             * follower uses the echo to measure how stale its data is. */
+            /* A follower puts a number, `ping`, into each heartbeat reply.  `pong` is the newest
+             * `ping` that the leader has received from this follower, or 0.  The follower uses it
+             * to measure how stale its own data is. */
             uint64_t pong;
-            /* Take the time at which the follower sent the ping that `pong` echoes, and subtract
-             * `behind_ms`.  `commit` covers every entry that was committed by then. */
+            /* Tells the follower how current `commit` is.  If the follower sent the ping that
+             * `pong` echoes at time T, then `commit` covers every entry that was committed by T -
+             * `behind_ms`. */
             uint32_t behind_ms;
-            /* `fewer_copies` is true while the leader commits entries with the help of a witness, a
-             * voter without a log.  `bypassed` is true if those commits count the witness's
-             * acknowledgement in place of the acknowledgement of this heartbeat's receiver. */
+            /* A witness is a voter without a log.  `fewer_copies` is true while the leader counts a
+             * witness's acknowledgements to commit entries.  `bypassed` is true if the witness
+             * stands in for the follower that receives this heartbeat, so that entries are
+             * committed without that follower. */
             bool fewer_copies, bypassed;
         } heartbeat;
         struct {
             uint64_t round;
             uint64_t ping; /* A number that the leader's next heartbeat echoes as `pong`. */
             /* The follower promises not to vote for another server for this long after it received
-             * the heartbeat, except in a leadership transfer.  The leader's lease rests on these
-             * promises (thesis 6.4.1). */
+             * the heartbeat, except in a leadership transfer.  The leader uses these promises to
+             * compute its lease, the time during which no other leader can be elected (thesis
+             * 6.4.1). */
             uint32_t promise_ms;
         } heartbeat_reply;
         /* Names the last entry that the leader has compacted.  The leader's log begins after that
@@ -272,8 +284,8 @@ struct raft_msg {
             raft_term base_term;
         } snapshot;
         struct {
-            /* The log index up to which the witness must acknowledge.  The entry at this index has
-             * the message's `term`. */
+            /* The leader asks the witness (a voter without a log) to acknowledge the log up to this
+             * index.  The term of the entry at this index is the message's `term`. */
             raft_index index;
         } mark;
     };
@@ -289,29 +301,33 @@ enum raft_event_type {
     /* Transfers leadership to the voter `to`.  If `to` is 0, the core picks the voter with the
      * longest log. */
     RAFT_TRANSFER,
-    /* Messages to a peer may have been lost, so the leader must find out again how far that peer's
-     * log reaches.  For a peer that is not a member, this event and RAFT_SENT do nothing and return
-     * RAFT_OK. */
+    /* Reports that messages to a peer may have been lost.  The leader must then find out again how
+     * far that peer's log reaches.  If the peer is not a member, the event does nothing and returns
+     * RAFT_OK.  The same is true of RAFT_SENT. */
     RAFT_UNREACHABLE,
-    /* The last append to a peer was too large, and the caller sent only its first entries. */
+    /* The last append to a peer was too large, so the caller sent only the first few of its
+     * entries. */
     RAFT_SENT,
     /* The local disk has stalled, or has recovered.  While the disk is stalled, this server neither
      * leads nor campaigns. */
     RAFT_DISK,
     /* Changes the configuration (paper §6, thesis 4.3).
      *
-     * The result is RAFT_BUSY if another change is under way, if no entry of this term is committed
-     * yet (pitfall B29 in docs/internals/TESTING.md), or if a future voter has not replied to
-     * this leader yet.  The result is RAFT_INVALID if there is no voter, an id occurs twice, old
-     * and new members together are too many, or nothing would change.
+     * The result is RAFT_BUSY if:
+     *   - another change is under way,
+     *   - no entry of this term is committed yet (pitfall B29 in docs/internals/TESTING.md), or
+     *   - a future voter has not replied to this leader yet.
      *
-     * The core fills in each member's incarnation (the id of its data directory) from the member's
-     * replies.  The caller's value is used only for a learner that has not replied and has no
-     * recorded incarnation. */
+     * The result is RAFT_INVALID if the new configuration has no voter, lists an id twice or
+     * changes nothing, or if the old and new members together are too many.
+     *
+     * The core takes each member's incarnation (the id of its data directory) from that member's
+     * replies.  It uses the incarnation that the caller supplies only for a learner that has not
+     * replied and has no recorded incarnation. */
     RAFT_CHANGE,
     /* The caller is about to delete the log up to `last`, so the core must not ask for those
-     * entries any more.  The result is RAFT_INVALID if `last` is not committed, and RAFT_OK if it
-     * is compacted already. */
+     * entries any more.  The result is RAFT_INVALID if the entry `last` is not committed.  If that
+     * entry was already deleted earlier, the result is RAFT_OK. */
     RAFT_COMPACTED,
     /* The caller has a verified, durable snapshot, and wants to replace its state and log with it.
      * The result is RAFT_INVALID if the snapshot has nothing new (last <= commit) or this server is
@@ -323,15 +339,17 @@ enum raft_event_type {
     RAFT_EVENT_TYPES
 };
 
-/* Measured latencies, from which the core derives its timeouts.  `round_trip_ms` and `write_ms` are
- * upper bounds for the fastest majority of the voters, so one slow member does not raise them. */
+/* Measured latencies, from which the core derives its timeouts.  `round_trip_ms` and `write_ms`
+ * each give the time within which a majority of the voters is done, so one slow member does not
+ * raise them. */
 struct raft_latency {
     uint32_t round_trip_ms; /* The network round trip from this server to a voter. */
-    /* The time that a voter needs to make a write durable.  An unfinished write counts with the
-     * time that it has taken so far. */
+    /* The time that a voter needs to make a write durable.  For a write that has not finished yet,
+     * the time elapsed so far is used. */
     uint32_t write_ms;
-    /* How long the leader may be silent while it waits for a page from its disk.  On the leader
-     * itself, this is the longest time for which any member may be silent for that reason. */
+    /* Extra time for the timeouts, because a member may fall silent while it waits for a page from
+     * its disk.  On a follower, this is how long the leader may be silent.  On the leader, it is
+     * the longest time that any member may be silent. */
     uint32_t pause_ms;
 };
 
@@ -366,8 +384,8 @@ struct raft_event {
         } unreachable;
         struct {
             raft_id peer;
-            /* The last entry that was sent.  The core sends the remaining entries in a later
-             * append. */
+            /* The caller sent only part of an append that was too large, and this is the last entry
+             * that it sent.  The Raft core sends the remaining entries in a later append. */
             raft_index last;
         } sent;
         struct {
@@ -397,22 +415,22 @@ enum {
     RAFT_SAVE_VOTE = 1 << 0, /* Store the update's `term` and `vote`. */
     /* Erase the log from index `save.first` on, then store the new entries there. */
     RAFT_SAVE_ENTRIES = 1 << 1,
-    /* Accompanies RAFT_SAVE_ENTRIES if the core made the entry itself: store one no-op entry of
-     * the current term. */
+    /* The core has created a no-op entry, so the caller must store one such entry of the current
+     * term.  RAFT_SAVE_ENTRIES is set along with this bit. */
     RAFT_SAVE_NOOP = 1 << 2,
-    /* The commit index has grown, so apply the entries up to `commit`.  This bit is not set
-     * together with RAFT_SAVE_BASE, because the snapshot already includes those entries. */
+    /* The commit index has grown, so apply the entries up to `commit`.  This bit is not set when a
+     * snapshot raises the commit index (RAFT_SAVE_BASE), because the snapshot already includes
+     * those entries. */
     RAFT_COMMITTED = 1 << 3,
     RAFT_NEW_ROLE = 1 << 4, /* The role, the leader or the term has changed. */
-    /* The core has created a configuration entry, so the caller must store raft_members() as one
+    /* The core has created a configuration entry.  The caller must store raft_members() as one
      * entry of the current term.  RAFT_SAVE_ENTRIES is set along with this bit.  The core creates
-     * the entry on RAFT_CHANGE, and creates another one for C_new once the joint configuration is
-     * committed. */
+     * such an entry for a RAFT_CHANGE event, and again for the final configuration (C_new) once a
+     * joint configuration is committed. */
     RAFT_SAVE_MEMBERS = 1 << 5,
-    /* The core has accepted a snapshot (RAFT_INSTALLED).  Erase the log up to and including
-     * `save.base`.  Unless `save.keep` is set, erase the later entries too.  The snapshot is
-     * already durable, so the disk write for this update's `ticket` consists only of this change to
-     * the log. */
+    /* The core has accepted a snapshot (RAFT_INSTALLED).  The caller must erase the log up to and
+     * including `save.base`, and the later entries too unless `save.keep` is set.  The snapshot
+     * itself is already durable, so this update's disk write (`ticket`) only changes the log. */
     RAFT_SAVE_BASE = 1 << 6,
     /* The configuration in use has changed.  raft_members() returns the new one. */
     RAFT_NEW_MEMBERS = 1 << 7,
@@ -440,9 +458,9 @@ struct raft_update {
     /* True if the leader commits entries with the help of a witness (a voter without a log), so
      * that new entries are on fewer disks than usual.  A follower learns this from heartbeats. */
     bool fewer_copies;
-    /* True if the leader is committing entries with the acknowledgement of a witness instead of
-     * this follower's.  This follower may then lack committed entries, and so be unable to win an
-     * election. */
+    /* True if the leader commits entries by counting the acknowledgement of a witness (a voter
+     * without a log) in place of this follower's.  This follower may then lack committed entries,
+     * and so be unable to win an election. */
     bool bypassed;
     raft_msec deadline; /* The caller must deliver RAFT_TICK no later than this time. */
 
@@ -493,14 +511,14 @@ struct raft_boot {
      * then ignores all messages and never campaigns, until it installs a snapshot
      * (RAFT_INSTALLED). */
     bool stateless;
-    /* Only for a witness (a voter without a log): the log position that it last stored in response
-     * to RAFT_SAVE_MARK. */
+    /* Only for a witness (a voter without a log): the index and term that the witness last saved to
+     * disk for the action RAFT_SAVE_MARK. */
     struct raft_position mark;
     /* Before the restart, the server may have promised a leader not to vote for others for up to
      * this long.  It waits that long before it votes again. */
     raft_msec promised_ms;
-    /* The configuration that was in use at `commit`, or at `base_index`.  This server need not be a
-     * member of it. */
+    /* The cluster configuration that was in effect at the index `commit`.  The caller may instead
+     * pass the configuration at `base_index`.  This server need not be one of the members. */
     struct raft_members members;
     /* The configuration entries in the log that are newer than `members`, oldest first. */
     const struct raft_config_at {
@@ -521,8 +539,8 @@ struct raft_boot {
 
 struct raft_config {
     raft_id self;
-    /* The random id of this server's data directory.  It may be 0 only in tests in which, as in the
-     * paper, no server loses its disk. */
+    /* The random id of this server's data directory.  It may be 0 only in tests that assume, like
+     * the Raft paper, that no server loses its disk. */
     raft_incarnation incarnation;
     /* Each election timeout is drawn at random from this range, bounds included.  High latencies
      * (RAFT_LATENCY) can lengthen it. */
@@ -652,11 +670,12 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
  * until the next raft_step. */
 raft_msec raft_lease(const struct raft *r);
 
-/* Reports how fresh this server's commit index is.  Returns a time, and sets `*commit` to an index
- * at or above every entry that was committed before that time.  Returns 0 if no such time is known.
+/* Reports how fresh this server's commit index is.  Returns a time T, and sets `*commit` to an
+ * index such that every entry committed before T is at or below it.  Returns 0 if the server knows
+ * no time for which that holds.
  *
- * The time is derived from when this server sent a message that was later answered.  Arrival times
- * are never used, because a message may have waited in a socket while the process was paused. */
+ * T is derived from when this server sent a message that was later answered.  Arrival times are
+ * never used, because a message may have waited in a socket while the process was paused. */
 raft_msec raft_freshness(const struct raft *r, raft_msec now, raft_index *commit);
 
 /* These functions return how long to wait for a peer's answer.  Use the first if the answer needs

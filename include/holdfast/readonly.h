@@ -32,8 +32,8 @@ void readonly_close(struct readonly *readonly);
 MUST_CHECK enum err readonly_begin(struct readonly *readonly);
 void readonly_end(struct readonly *readonly);
 
-/* Each callback in this header returns false to stop the scan.  The slices that it receives stay
- * valid until readonly_end. */
+/* The type of a scan's callback.  Like every callback in this header, it returns false to stop the
+ * scan, and the slices passed to it stay valid until readonly_end. */
 typedef bool readonly_row_fn(void *arg, struct slice key, struct slice text);
 /* Calls `fn` for each row of the `meta` table, in key order. */
 MUST_CHECK enum err readonly_rows(struct readonly *readonly, readonly_row_fn *fn, void *arg);
@@ -90,9 +90,9 @@ MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *
 struct readonly_stats {
     uint64_t map_bytes, file_bytes, used_bytes, page_bytes;
     uint64_t transaction; /* The id of LMDB's last committed transaction. */
-    /* The number of LMDB rows in each database.  For the state, the index is the table.  For the
-     * log, index 0 is `meta` and index 1 is `log`.  Long keys that share their first 448 bytes
-     * count as one row. */
+    /* The number of LMDB rows in each database.  For the state's file, the array is indexed by enum
+     * state_table.  For the log's file, element 0 is the database `meta` and element 1 is the
+     * database `log`.  Long keys that share their first 448 bytes count as one row. */
     uint64_t entries[STATE_TABLES];
 };
 MUST_CHECK enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out);

@@ -1,6 +1,7 @@
-/* role_edits.h - an edit changes one part of a role or token, such as one permission.  So
- * concurrent edits of the same role all take effect, whereas replacing the whole role would lose
- * all but the last. */
+/* role_edits.h - edits that change only one part of a role or token, such as one permission.
+ *
+ * If several clients edit the same role at once, all their edits take effect.  If each client
+ * replaced the whole role instead, only the last change would survive. */
 #ifndef HOLDFAST_ROLE_EDITS_H
 #define HOLDFAST_ROLE_EDITS_H
 

@@ -18,8 +18,9 @@
 enum {
     ROW_STREAM_TABLES = 10,
     ROW_STREAM_KEY_MAX = KEY_SIZE_MAX + 32,
-    /* The trailer pads a stream to a multiple of this size.  A backup sent through etcd's API has a
-     * SHA-256 appended, and etcdctl detects that hash from the file size modulo 512. */
+    /* The trailer pads a stream to a multiple of this size, for the sake of etcdctl.  A backup that
+     * is sent through etcd's API has a SHA-256 hash appended, and etcdctl uses the file size modulo
+     * 512 to detect that the hash is present. */
     ROW_STREAM_ALIGNMENT = 512,
     ROW_HEADER_SIZE = 6,
 };
@@ -81,8 +82,8 @@ struct row_decoder {
     stream_row_fn *take;
     void *arg;
     struct row_stream stream;
-    /* The stream's header supplies `version`, and `space`, the bytes of disk space that the rows
-     * need.  The trailer supplies `digest`. */
+    /* `version` and `space` are read from the stream's header, and `digest` from its trailer.
+     * `space` is the disk space that the rows need, in bytes. */
     uint64_t version, space, digest;
     bool ended;
     /* After ERR_CORRUPT, describes the damage.  The text lacks a subject, which the caller adds:

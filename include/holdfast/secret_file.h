@@ -7,9 +7,9 @@
 #include <stddef.h>
 #include <stdio.h>
 
-/* Reads a whole file of at most `max` bytes into `out`, and appends a NUL, so `out` must hold max +
- * 1 bytes.  Fails if the file is larger, cannot be read, or is accessible to other users.  On
- * failure, returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
+/* Reads a whole file of at most `max` bytes into `out`, and appends a NUL.  `out` must have room
+ * for that extra byte.  Fails if the file is larger, cannot be read, or is accessible to other
+ * users.  On failure, returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
 bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why);
 /* Like secret_file_read, but more lenient, so that a wrong file mode does not keep a node from
  * starting.  If all users may read the file, the function removes that access.  If only the file's

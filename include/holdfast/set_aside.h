@@ -13,14 +13,14 @@
 struct set_aside {
     enum {
         SET_ASIDE_NOTHING,
-        /* Keep the log entries.  They replace any entries that were set aside earlier. */
+        /* Keep a copy of the log entries.  It replaces any earlier copy of entries. */
         SET_ASIDE_ENTRIES,
         SET_ASIDE_STATE, /* Keep the log entries, and also the state that the snapshot replaces. */
     } what;
     struct raft_position after; /* Only the log entries after this position are kept. */
 };
 
-/* A node "sets aside" its data, which means that it keeps a copy, in a subfolder of the data
+/* Data that is set aside (saved before a snapshot replaces it) goes into a subfolder of the data
  * directory.  Each subfolder is laid out like a data directory, so that the offline tools can read
  * it. */
 #define SET_ASIDE_ENTRIES_DIRECTORY "set-aside.log"
@@ -29,10 +29,11 @@ enum { SET_ASIDE_STATES_MAX = 8 };
  * "set-aside" for slot 0, "set-aside.2" for slot 1, and so on.  `slot` must be below
  * SET_ASIDE_STATES_MAX. */
 const char *set_aside_folder(unsigned slot);
-/* Returns the number of old states that were kept in the data directory `path` when snapshots
- * replaced them. */
+/* Returns how many old states are kept in the data directory `path`.  Each is a state that the node
+ * set aside instead of deleting it when it installed a snapshot. */
 unsigned set_aside_states(const char *path);
-/* Returns true if log entries have been set aside in the data directory `path`. */
+/* Returns true if the data directory `path` has a saved copy of log entries that a snapshot
+ * replaced. */
 bool set_aside_has_entries(const char *path);
 
 #endif

@@ -11,8 +11,8 @@ struct snapshot_info {
     uint64_t revision, keys, digest;
     uint64_t size;     /* The size of the encoded snapshot in bytes. */
     uint64_t checksum; /* The XXH3 checksum of the whole encoded snapshot, with seed 0. */
-    /* The bytes that the data takes in the sender's state file.  The receiver needs as much free
-     * disk space. */
+    /* The number of bytes that the data occupies in the sender's state file.  The node that
+     * receives the snapshot needs this much free disk space. */
     uint64_t space;
 };
 

@@ -30,20 +30,21 @@ enum {
 };
 
 enum snapshot_job_type {
-    /* Verifies the current state and makes it an outgoing snapshot.  Sets `info`, and sets `file`
-     * to a number that identifies the snapshot in later jobs.  Fails with ERR_CORRUPT if the state
-     * is damaged. */
+    /* Verifies the current state, and creates an outgoing snapshot of it.  Sets `info`, and sets
+     * `file` to a number that identifies the snapshot in later jobs.  Fails with ERR_CORRUPT if the
+     * state is damaged. */
     SNAPSHOT_COPY,
     /* Reads up to `size` bytes at `offset` of the outgoing snapshot `file` into `bytes`. */
     SNAPSHOT_READ,
-    /* Writes the outgoing snapshot `file` to a temporary file, if the disk has space.  The snapshot
-     * then no longer keeps LMDB from reusing the state's freed pages.  Submit this job only if
-     * SNAPSHOT_COPY has set `streamed`, and not again after it has succeeded. */
+    /* Moves the outgoing snapshot with the number `file` to a temporary file, if the disk has
+     * space.  A snapshot that is read directly from the state's file keeps LMDB from reusing freed
+     * pages, and this job ends that.  Submit it only if SNAPSHOT_COPY has set `streamed`, and not
+     * again after it has succeeded. */
     SNAPSHOT_SPOOL,
     SNAPSHOT_DROP, /* Frees the outgoing snapshot `file`. */
     /* Begins to receive the snapshot that `info` describes, and drops any other incoming snapshot.
-     * Sets `offset` to the position at which the transfer resumes: the number of bytes of this
-     * snapshot that were already received.  That may be the whole snapshot. */
+     * Sets `offset` to the number of bytes of this snapshot that an earlier attempt has already
+     * received, which may be all of them.  The transfer resumes at that offset. */
     SNAPSHOT_BEGIN,
     /* Appends `bytes` to the incoming snapshot.  Fails with ERR_OUT_OF_RANGE if `offset` is not the
      * end of the last write, or if the bytes go beyond info.size.  A new SNAPSHOT_BEGIN then
@@ -57,11 +58,13 @@ enum snapshot_job_type {
     /* Verifies the whole state file, slowly.  Fails with ERR_CORRUPT if the state is damaged.
      * Submitting any other job cancels the scrub, which then fails with ERR_OVERLOADED. */
     SNAPSHOT_SCRUB,
-    /* Only cancels a running scrub.  Any other job cancels it too, as a side effect. */
+    /* Cancels a running SNAPSHOT_SCRUB, and does nothing else.  (Every other job also cancels a
+     * scrub, as a side effect.) */
     SNAPSHOT_END_SCRUB,
-    /* Defragments the state: makes a packed copy of it, with `size` spare bytes allocated, and sets
-     * `info`.  The copy takes the place of any incoming snapshot, and counts as verified.  Do not
-     * write to the state until the copy is installed. */
+    /* Defragments the state by making a compact copy of it, and describes the copy in `info`.  The
+     * copy's file gets `size` bytes of extra disk space.  The job drops any incoming snapshot, and
+     * the copy becomes the incoming snapshot, already verified.  Do not write to the state until
+     * the copy is installed. */
     SNAPSHOT_REWRITE,
 };
 
@@ -81,23 +84,24 @@ struct snapshot_job {
      * None of these errors ends the process. */
     enum err err;
     enum shortage shortage; /* If `err` is ERR_NO_SPACE, this says which resource ran out. */
-    /* An option of SNAPSHOT_BEGIN.  If it is true, and the snapshot fits on the disk only without
-     * the current state, the store removes the state and ends the process.  The next start treats
-     * the state as damaged, and so fetches a snapshot. */
+    /* An option of SNAPSHOT_BEGIN.  If true, the store may delete the current state when there is
+     * no other way to make room for the snapshot.  It then ends the process.  After the restart,
+     * the node treats the missing state as damaged, and fetches a snapshot. */
     bool may_discard_state;
     /* An option of SNAPSHOT_BEGIN.  If true, installing the snapshot moves the old state to a
      * `set-aside` folder instead of deleting it.  The job fails with ERR_LOCKED if
      * SET_ASIDE_STATES_MAX such folders exist already. */
     bool sets_state_aside;
     /* SNAPSHOT_COPY sets this if the snapshot is read directly from the state's file.  LMDB then
-     * cannot reuse any page that the state frees, until SNAPSHOT_SPOOL or SNAPSHOT_DROP. */
+     * cannot reuse freed pages of that file until a SNAPSHOT_SPOOL job moves the snapshot to a
+     * temporary file, or SNAPSHOT_DROP frees it. */
     bool streamed;
     /* The state machine's functions that validate rows.  SNAPSHOT_COPY, _BEGIN, _VERIFY and
      * _REWRITE use them.  If NULL, rows may have any contents. */
     const struct state_checks *checks;
     void *user; /* The submitter may store any pointer here.  The store ignores it. */
-    /* How far a SNAPSHOT_REWRITE job has got.  Any thread may read these counters.  `total_bytes`
-     * is 0 until the total is known. */
+    /* The progress of a defragmentation (SNAPSHOT_REWRITE).  Any thread may read these counters.
+     * `total_bytes` is 0 until the total is known. */
     atomic_uint_fast64_t done_bytes, total_bytes;
 };
 

@@ -1,5 +1,5 @@
-/* space_reserves.h - lets a tool that has built a node's state check that the node will have enough
- * disk space to work with it.  The check uses the node's own calculation
+/* space_reserves.h - checks that a node will have enough disk space to run with a state that a tool
+ * has built for it.  The check uses the same calculation as a running node
  * (src/node/space/space_budget.c). */
 #ifndef HOLDFAST_SPACE_RESERVES_H
 #define HOLDFAST_SPACE_RESERVES_H
@@ -10,9 +10,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Returns true if the state's file can grow enough to hold its data, plus the reserve that is
- * needed to delete all keys.  `flushed` has the state machine's space accounting as of that file's
- * last flush.  Always sets *needed_disk_bytes to the total disk space needed, including the space
+/* Returns true if the state file can grow enough to hold its data, plus the reserve of space that
+ * is needed to delete all keys.  `flushed` holds the state machine's counters of space usage as of
+ * the last flush to that file.
+ *
+ * Whatever the result, sets *needed_disk_bytes to the total disk space needed, including the space
  * that is kept free for the log. */
 bool space_reserves_fit(const struct state_stats *state, struct charges flushed,
                         uint64_t *needed_disk_bytes);

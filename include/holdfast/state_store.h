@@ -1,7 +1,7 @@
 /* state_store.h - stores the tables of the state machine, and changes them in atomic batches.
  *
- * A read sees only batches that are durable.  It verifies the checksum of each row that it
- * returns.  storage.h has the rules that all stores share. */
+ * A read sees only the batches that are already durable.  The store verifies the checksum of each
+ * row that it returns.  storage.h has the rules that all stores share. */
 #ifndef HOLDFAST_STATE_STORE_H
 #define HOLDFAST_STATE_STORE_H
 
@@ -27,9 +27,11 @@ enum state_table {
 
     /* The last three tables hold the history of the keys.  They may differ between nodes, because
      * each node deletes the compacted history at its own pace. */
-    TABLE_DELETED, /* Maps each deleted key to the position of its tombstone. */
-    /* Indexes some of each key's changes by key and position.  A read of an old revision uses this
-     * index to skip most of a long history. */
+    /* Maps each deleted key to the point in the history (revision and change number) at which it
+     * was deleted. */
+    TABLE_DELETED,
+    /* Indexes some of each key's changes, by key and by revision.  A read of an old revision uses
+     * this index to skip most of a long history. */
     TABLE_VERSIONS,
     /* Maps a position (a revision, and a number within it) to the change made there, with its
      * value.  New rows go to the end of this table. */
@@ -76,7 +78,7 @@ struct state_stats {
 };
 
 struct state_store;
-/* A cursor iterates over one table in key order.  It must be closed before its read ends. */
+/* A cursor iterates over one table in key order.  It must be closed before `read_end` is called. */
 struct state_cursor;
 
 typedef void state_done_fn(void *arg, struct state_job *job);
@@ -96,10 +98,12 @@ struct state_store_ops {
      * because an open read keeps LMDB from reusing freed pages. */
     enum err (*read_begin)(struct state_store *);
     void (*read_end)(struct state_store *);
-    /* A read returns each large row as a copy on the heap, and counts these copies in the store's
-     * field `copies`.  This function frees the copies that were made since that field had the value
-     * of the argument `copies`, and so invalidates their slices.  Rows that open cursors hold stay
-     * valid.  `release` is NULL in a store that makes no copies. */
+    /* A read returns each large row as a copy on the heap, and the store's field `copies` counts
+     * those copies.  To free copies early, save the value of that field, and later pass it to
+     * `release`.  All copies made in between are freed, and their slices become invalid.  Rows that
+     * open cursors hold stay valid.
+     *
+     * `release` is NULL in a store that makes no copies. */
     void (*release)(struct state_store *, size_t copies);
     /* Looks up `key`.  Returns ERR_NOT_FOUND if the table does not have it. */
     enum err (*get)(struct state_store *, enum state_table, struct slice key, struct slice *value);
@@ -127,9 +131,11 @@ struct state_store_ops {
      * `install` of the log's `meta` table, so that the node can finish the installation after a
      * crash.
      *
-     * A later `drain` calls `done`.  Until then, reads see the old state, and no job may be
-     * submitted.  A job that is already queued is written first.  But if that job would have to
-     * wait for disk space, it is dropped, and `drain` never returns it. */
+     * When the installation has finished, `drain` calls `done`.  Until then, reads see the old
+     * state, and the caller must not submit write jobs.
+     *
+     * A write job that is already queued is written before the installation.  But if that job would
+     * have to wait for disk space, it is dropped, and `drain` never returns it. */
     void (*install)(struct state_store *, state_installed_fn *done, void *arg);
 
     /* Allocates disk blocks in the background, until the store's `allocated_bytes` is at least
@@ -144,26 +150,29 @@ struct state_store {
     /* True if the state's file was found damaged at startup.  The store then appears empty until a
      * snapshot is installed. */
     bool damaged;
-    /* True if `damaged` is set only because this node removed its own state, to get disk space for
-     * a snapshot. */
+    /* True if the state is not really damaged, although `damaged` is set.  Instead, this node
+     * deleted its own state to make disk space for an incoming snapshot. */
     bool discarded;
-    /* A read returns each large row as a copy on the heap.  This counts the current read's copies
-     * that the store's `release` function has not freed yet. */
+    /* The store copies each large row to the heap when the row is read.  This is the number of
+     * copies that the current read has made and not yet freed with the store's `release`
+     * function. */
     size_t copies;
     /* True if the state was too large to stay in the page cache when the last read began. */
     bool exceeds_memory;
     /* The total time that reads have waited for pages that were not in the page cache. */
     uint64_t waited_us;
-    /* Counts the extra work that long keys have caused.  Keys are stored in segments of
-     * KEY_SEGMENT_SIZE bytes.  Whenever a read verifies a key's checksum, the counter grows by the
-     * key's number of segments minus one.  Callers cannot compute this count themselves, because a
+    /* Counts the extra work of verifying long keys, which are stored in segments of
+     * KEY_SEGMENT_SIZE bytes.  Whenever a read verifies a key's checksum, the counter grows by one
+     * for each segment after the first.  Callers cannot compute this count themselves, because a
      * search for an absent key also verifies the two neighbouring keys. */
     uint64_t verified_segments;
 
     /* While `no_wait` is true, a get that needs a page from the disk may return ERR_OVERLOADED
-     * instead of waiting.  The store then reads the page in the background, and increments
-     * `pages_requested`.  Pages arrive in the order of the requests, and the store's `drain`
-     * function counts the arrived pages in `pages_fetched`. */
+     * instead of waiting.  The store then loads the page in the background.
+     *
+     * `pages_requested` counts those background loads.  `pages_fetched` counts the loads that have
+     * finished, and is updated by `drain`.  Loads finish in the order in which they were
+     * requested. */
     bool no_wait;
     uint64_t pages_requested, pages_fetched;
 };

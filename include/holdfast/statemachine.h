@@ -29,15 +29,17 @@
 
 struct statemachine;
 
-/* Processor time is budgeted in units of work.  One unit is about 50 ns, the time to count one key.
- * A measured wait for the disk costs WORK_PER_US units for each microsecond.  WORK_SLICE, about 1.6
- * ms, is a typical budget for one call. */
+/* Processor time is budgeted in units of work.  One unit is about 50 ns, the time it takes to count
+ * one key in a range.  Time spent waiting for the disk is measured, and costs WORK_PER_US units per
+ * microsecond.  WORK_SLICE (about 1.6 ms) is a typical budget for one call into the state
+ * machine. */
 enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
-/* One unit of work that is spent on applying entries, or on deleting compacted versions, adds at
- * most about this many bytes to the write buffer. */
+/* Converts the budget of processor time, which is counted in units of work, into memory.  One unit
+ * that is spent on applying entries, or on deleting compacted versions, adds at most about this
+ * many bytes to the write buffer. */
 enum { WORK_BUFFER_BYTES = 32 };
-/* The minimum cost of changing one table row, in units of the work budget (WORK_PER_US units are a
- * microsecond). */
+/* The minimum cost of changing one table row, in units of work.  WORK_PER_US units take about a
+ * microsecond. */
 enum { WORK_ROW_MIN = 8 };
 
 /* Creates a state machine on top of `store`, which must outlive it.  Loads the parts of the state
@@ -51,20 +53,22 @@ void statemachine_free(struct statemachine *sm);
 
 /* ---- applying log entries */
 
-/* Applies as much of `entry` as the budget `*work` allows.  Call it again with the same entry until
- * it sets *done.  `entry` must directly follow the last applied entry, so RAFT_NOOP entries must be
- * applied too.  `result` and the data that it points to are valid until the next call.
+/* Applies as much of `entry` as the budget of processor time in `*work` allows.  Call this function
+ * again with the same entry until it sets *done.  `entry` must directly follow the last applied
+ * entry, so RAFT_NOOP entries must be applied too.  `result` and the data that it points to are
+ * valid until the next call.
  *
- * A COMMAND_ANNOUNCE gets the result ERR_BAD_REQUEST if a configuration is known and does not
- * include the sender.  It gets ERR_TOO_LARGE if MEMBERS_MAX other members have announced
- * themselves.
+ * A member announces its name and addresses with a COMMAND_ANNOUNCE.  That command gets the result
+ * ERR_BAD_REQUEST if the state has a configuration that does not include the member.  It gets
+ * ERR_TOO_LARGE if MEMBERS_MAX other members have announced themselves.
  *
- * The state may be flushed while an entry is partly applied, but reads do not see that part.  If a
- * loaded state contains part of an entry, this function first rolls that part back.
+ * The state may be flushed while an entry is partly applied, but reads do not see the entry's
+ * partial changes.  If the state was loaded from such a flush, this function first rolls those
+ * changes back.
  *
- * Returns ERR_FOREIGN if this release does not know the entry's format (see record_unknown_part),
- * and then has not applied the entry.  After ERR_FOREIGN, ERR_CORRUPT or ERR_IO the node must stop,
- * and statemachine_seal returns no further batch. */
+ * Returns ERR_FOREIGN, without applying the entry, if this release does not know the entry's format
+ * (see record_unknown_part).  After ERR_FOREIGN, ERR_CORRUPT or ERR_IO the node must stop, and
+ * statemachine_seal returns no further batch to flush. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
                                             uint64_t *work, struct command_result *result,
                                             bool *done);
@@ -75,14 +79,17 @@ raft_term statemachine_applied_term(const struct statemachine *sm);
 /* Returns true while the entry after statemachine_applied is partly applied. */
 bool statemachine_is_applying(const struct statemachine *sm);
 /* Returns the index of the last entry whose effect is visible to reads of keys.  This is normally
- * the applied index.  It is one higher if the next entry is applied except for deleting a range of
- * keys or the keys of a lease.  Reads then skip those keys instead of waiting for the deletion. */
+ * the applied index.
+ *
+ * It is one higher if the only work left in the next entry is to delete a range of keys, or the
+ * keys of a lease.  Reads then skip those keys instead of waiting for the deletion. */
 raft_index statemachine_readable(const struct statemachine *sm);
 /* Returns the latest revision that reads can see.  This is the revision at the log index that
  * statemachine_readable returns.  An empty store has revision 1. */
 uint64_t statemachine_revision(const struct statemachine *sm);
-/* Returns the revision at the applied index.  Watches (statemachine_changes) see changes up to this
- * revision, which may be one less than statemachine_revision. */
+/* Returns the revision of the last completely applied entry.  Watches (statemachine_changes) see
+ * changes only up to this revision.  Reads may already see the next revision
+ * (statemachine_revision), while its entry is still being applied. */
 uint64_t statemachine_applied_revision(const struct statemachine *sm);
 /* Returns the number of keys that exist at the applied index. */
 uint64_t statemachine_keys(const struct statemachine *sm);
@@ -92,12 +99,16 @@ uint64_t statemachine_idempotency_keys(const struct statemachine *sm);
 /* Returns a checksum of the whole replicated state, which is equal on all nodes at the same applied
  * index.  Nodes compare it to detect diverged data (docs/internals/STORAGE.md, "The digest"). */
 uint64_t statemachine_digest(const struct statemachine *sm);
-/* Reads the whole state in one call, and checks its consistency.  Returns ERR_CORRUPT if the rows
- * do not add up to the digest, a key lacks its value, a change after the compaction revision is
- * missing, or a change does not link to the previous change of its key. */
+/* Reads the whole state in one call, and checks its consistency.  Returns ERR_CORRUPT in these
+ * cases:
+ *   - The checksums of the rows do not add up to the state's digest.
+ *   - A key lacks its value.
+ *   - A change that is newer than the last compaction is missing.
+ *   - A change does not link to the previous change of its key. */
 MUST_CHECK enum err statemachine_verify(struct statemachine *sm);
-/* Returns false if a row of TABLE_KEYS, TABLE_DELETED or TABLE_REVISIONS is malformed.  Returns
- * true for all other tables; statemachine_new checks the tables that it loads into memory. */
+/* Returns false if `table` is TABLE_KEYS, TABLE_DELETED or TABLE_REVISIONS, and the row is
+ * malformed.  Rows of other tables are not checked here, and give true.  statemachine_new checks
+ * the tables that it loads into memory. */
 bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row);
 
 /* The outcome of comparing this node's state digest (a checksum of its data) with those of the
@@ -127,8 +138,9 @@ struct buffer_usage {
     uint64_t appended_bytes; /* The part of `bytes` that holds new rows of TABLE_REVISIONS. */
     /* The most that the buffer's rows can add to the state's file, in bytes (state_row_charge). */
     uint64_t charge;
-    /* LMDB stores a long key in segments of KEY_SEGMENT_SIZE bytes.  This counts the segments of
-     * all buffered keys, except those that are appended to the end of TABLE_REVISIONS. */
+    /* The total number of segments in the buffered keys.  The store splits a long key into segments
+     * of KEY_SEGMENT_SIZE bytes.  Rows that are appended to the end of TABLE_REVISIONS are not
+     * counted. */
     uint64_t segments;
     /* The estimated number of pages that flushing this buffer rewrites, in all tables except
      * TABLE_REVISIONS. */
@@ -158,9 +170,13 @@ bool statemachine_sealed(const struct statemachine *sm);
  * reads are wasting much time on skipping deleted keys in the buffer. */
 bool statemachine_urgent(const struct statemachine *sm);
 
-/* Returns true if the node should flush now, however small the write buffer is.  Either the buffer
- * holds a change that must soon be durable, such as enabling authentication, or reads are wasting
- * much time on skipping buffered deletes. */
+/* Begins a flush: freezes ("seals") the write buffer, and starts an empty one for later changes.
+ * Returns a job with the sealed changes, or NULL if there is nothing to flush.  No other flush may
+ * be in progress.
+ *
+ * With a job, sets *applied to the index of the last applied entry.  The caller submits the job to
+ * the state store once the log is durable up to that index, and later passes the job to
+ * statemachine_flushed. */
 struct state_job *statemachine_seal(struct statemachine *sm, raft_index *applied);
 /* Completes a flush after the store has made `job` durable, and frees the flushed rows. */
 void statemachine_flushed(struct statemachine *sm, struct state_job *job);
@@ -176,8 +192,8 @@ uint64_t statemachine_last_backup_ms(const struct statemachine *sm);
  * digest. */
 enum recorded_protection { PROTECTED_BY_AUTH = 1, PROTECTED_BY_PEER_TLS = 2 };
 uint64_t statemachine_protections(const struct statemachine *sm);
-/* Sets the bits of enum recorded_protection.  The next flush stores them, but this call alone does
- * not make a flush necessary. */
+/* Sets the recorded security settings, as bits of enum recorded_protection.  The bits are saved
+ * whenever the state is next flushed to disk.  This call does not cause a flush. */
 void statemachine_set_protections(struct statemachine *sm, uint64_t protections);
 
 #endif

@@ -1,11 +1,11 @@
 /* statemachine_auth.h - looks up roles and tokens in the replicated state, and checks permissions.
+ * src/statemachine/auth/auth_store.c has the implementation.
  *
  * A token is an identity with a list of roles.  A user of etcd's API is stored as a token too.
  *
- * A token's expiry is checked against the *state's clock*, not the node's own clock, so that all
- * nodes authorize a log entry in the same way.  The state's clock is the latest time stamp in any
- * entry that was applied since the first role or token was created.
- * src/statemachine/auth/auth_store.c has the implementation. */
+ * All nodes must authorize a log entry in the same way.  So a token's expiry is checked against the
+ * *state's clock*, and not against the node's own clock.  The state's clock is the latest time
+ * stamp of any applied log entry.  It starts running when the first role or token is created. */
 #ifndef HOLDFAST_STATEMACHINE_AUTH_H
 #define HOLDFAST_STATEMACHINE_AUTH_H
 
@@ -18,8 +18,8 @@
 
 struct statemachine;
 
-/* Returns the replicated clock that decides when tokens expire, in milliseconds since 1970.
- * Returns 0 if no role or token was ever created. */
+/* Returns the time against which token expiry is checked, in milliseconds since 1970.  This time is
+ * part of the replicated state.  Returns 0 if no role or token was ever created. */
 uint64_t statemachine_clock(const struct statemachine *sm);
 /* Returns the time at which the next token expires, or 0 if no token will expire. */
 uint64_t statemachine_next_expiry(const struct statemachine *sm);
@@ -45,9 +45,10 @@ const struct auth_token *statemachine_token(const struct statemachine *sm, uint6
 bool statemachine_has_identities(const struct statemachine *sm);
 /* Returns true if a client has switched authentication on, as with `etcdctl auth enable`. */
 bool statemachine_auth_enabled(const struct statemachine *sm);
-/* Returns true if the token that `command` names is still valid: it exists, it has not expired, and
- * its password has not changed since the command was accepted.  If the command names no token,
- * returns true only if no token is required.  Does not check permissions. */
+/* Returns true if the access token with which `command` was sent is still valid: the token exists
+ * and has not expired, and its user's password has not changed since the command was accepted.  For
+ * a command without a token, returns true only if the command needs none.  Does not check
+ * permissions. */
 bool statemachine_admits(const struct statemachine *sm, const struct command *command);
 /* Returns true if the command's token is valid (statemachine_admits), and its roles allow every
  * operation of the command.  Reads no keys. */
@@ -56,8 +57,8 @@ bool statemachine_permits(const struct statemachine *sm, const struct command *c
 /* A list of roles and tokens.  Each is encoded as the command that creates it, so decode them with
  * role_decode and token_decode (command_auth.h). */
 struct auth_list {
-    /* The caller sets this to list only the requester's own token, if any, and that token's
-     * roles. */
+    /* If the caller sets this flag, the list holds only the token of the client that made the
+     * request, if it has one, and that token's roles. */
     bool own;
     /* If `own` is set, the caller may set this to the name of a token, which is then listed instead
      * of the requester's token.  Only a node (CREDENTIAL_NODE) may do so, never a client. */
@@ -66,8 +67,9 @@ struct auth_list {
     /* The roles are sorted by name, and the tokens by id. */
     struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX];
 };
-/* Fills `list` with roles and tokens.  `token` is the id of the requester's token, or 0, and
- * matters only if list->own is set.  The caller must release the list with auth_list_clear. */
+/* Fills `list` with all roles and tokens or, if list->own is set, with only one token and its
+ * roles.  `token` is the id of the requester's token, or 0, and matters only if list->own is set.
+ * The caller must release the list with auth_list_clear. */
 void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list);
 /* Releases the roles and tokens in `list`, but does not free `list` itself. */
 void auth_list_clear(struct auth_list *list);

@@ -1,13 +1,16 @@
 /* statemachine_compaction.h - drops the old history of the keys.
  *
- * This takes two steps.  First, a COMMAND_COMPACT in the log moves the *compaction revision* on
- * all nodes, after which no new read may ask for an earlier revision.  Later, each node at its
- * own pace deletes the versions that were replaced up to that revision.  This deletion is the
- * *sweep*, and the revision up to which it deletes is the *horizon*.  At all times
+ * This takes two steps.  First, a COMMAND_COMPACT in the log raises the compaction revision
+ * (`compacted`) on all nodes.  No new read may then ask for an earlier revision.
  *
- *     swept <= horizon <= compacted <= revision
+ * Later, each node deletes the old versions of keys at its own pace.  This deletion is the *sweep*.
+ * The sweep deletes the versions that were replaced up to a revision called the *horizon*, and
+ * `swept` is the revision up to which it has finished.  At all times
  *
- * A read that began before a compaction can continue until the horizon passes its revision. */
+ *     swept <= horizon <= compacted <= latest revision
+ *
+ * A read that began before a compaction can continue until the horizon passes the read's
+ * revision. */
 #ifndef HOLDFAST_STATEMACHINE_COMPACTION_H
 #define HOLDFAST_STATEMACHINE_COMPACTION_H
 
@@ -20,22 +23,26 @@ struct statemachine;
 /* Returns the compaction revision, which is the oldest revision that a new read or watch may ask
  * for.  Returns 0 if nothing has been compacted. */
 uint64_t statemachine_compacted(const struct statemachine *sm);
-/* Returns the oldest revision that a read already in progress can still use.  This node has
- * deleted, or is deleting, the versions that only older revisions need. */
+/* Returns the oldest revision that a read already in progress can still use.  Key versions that are
+ * needed only to read older revisions have been deleted on this node, or are being deleted. */
 uint64_t statemachine_horizon(const struct statemachine *sm);
 /* Returns the approximate size of all changes after the compaction revision. */
 uint64_t statemachine_history_bytes(const struct statemachine *sm);
-/* Returns the approximate size of the changes that are compacted, but whose deletion has not begun
- * on this node.  These are the changes compacted since the last statemachine_begin_sweep. */
+/* Returns the approximate size of the changes that a compaction has discarded, but that this node
+ * has not begun to delete.  These are the changes discarded since the last call of
+ * statemachine_begin_sweep. */
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
-/* Finds the latest revision up to which the history may be compacted.  A revision qualifies if
- * compacting there keeps at least `bytes` of changes.  It also qualifies if that drops only
- * revisions from before `time_ms`, unless `time_ms` is 0.  If no revision after the current
- * compaction revision qualifies, sets *revision to the current one (statemachine_compacted). */
+/* Sets *revision to the latest revision up to which the history may be compacted.  Compacting up to
+ * a revision is allowed in either of two cases:
+ *   - At least `bytes` of changes remain afterwards.
+ *   - `time_ms` is not 0, and all dropped revisions are older than `time_ms`.
+ * If nothing more may be compacted, sets *revision to the revision of the last compaction
+ * (statemachine_compacted). */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
                                                  uint64_t time_ms, uint64_t *revision);
-/* Begins a sweep, which deletes the versions that no read of `revision` or later needs.  `revision`
- * is capped at the compaction revision.  The previous sweep must have finished. */
+/* Begins a sweep, which deletes the old key versions that are not needed to read `revision` or any
+ * later revision.  `revision` is capped at the compaction revision.  The previous sweep must have
+ * finished. */
 void statemachine_begin_sweep(struct statemachine *sm, uint64_t revision);
 /* Returns true if a sweep (the deletion of compacted versions) has begun and not finished.  This
  * includes a sweep that a restart has interrupted. */

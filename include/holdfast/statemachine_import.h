@@ -13,9 +13,12 @@ struct statemachine;
 /* Returns true while an import from etcd is in progress.  Until it finishes, clients must not see
  * keys or leases, and no lease may expire. */
 bool statemachine_is_importing(const struct statemachine *sm);
-/* Returns the oldest revision at which a new watch may begin.  This is normally the compaction
- * revision.  But if an import copied that revision from etcd without its history, the deletes made
- * in it are unknown.  The function then returns the following revision. */
+/* Returns the oldest revision at which a new watch may begin.  This is normally the revision up to
+ * which the history is compacted.
+ *
+ * After an import from etcd, that revision may be the one at which the keys were copied.  The
+ * import did not copy that revision's deletes, so a watch could not report them.  The function then
+ * returns the following revision. */
 uint64_t statemachine_oldest_changes(const struct statemachine *sm);
 
 #endif

@@ -5,8 +5,9 @@
  * expires a lease by itself.  The leader decides by its own clock when a lease has expired, and
  * then proposes a log entry that ends it (src/node/requests/leases.c).
  *
- * The leader stores its deadline for each lease in the state machine, which already has an index of
- * the leases.  Deadlines are not replicated, and no command's result depends on them. */
+ * The leader keeps each lease's deadline in the state machine, because the state machine already
+ * has an index of the leases.  But deadlines are not replicated, and no command's result depends on
+ * them. */
 #ifndef HOLDFAST_STATEMACHINE_LEASES_H
 #define HOLDFAST_STATEMACHINE_LEASES_H
 
@@ -19,13 +20,15 @@
 
 struct statemachine;
 
-/* Keepalives are not logged, so a new leader cannot know how much time a lease has left.  The field
- * `renewal` of a lease records what the log does know about its keepalives:
+/* Keepalives are not written to the Raft log, so a new leader cannot know exactly how much time a
+ * lease has left.  A lease's field `renewal` records what the log does say about the lease's
+ * keepalives.  It holds one of these values:
  *
  *   LEASE_NEW     The lease has had no keepalive since it was granted.
  *   a Raft term   The leader of that term may have answered keepalives, but no later leader has.
- *   LEASE_TIMED   The lease has had no keepalive since statemachine_lease_clock had the value
- *                 `silent_since_ms`.  A new leader subtracts that silence from the time to live. */
+ *   LEASE_TIMED   The lease has had no keepalive since the time `silent_since_ms`, on the
+ *                 replicated clock statemachine_lease_clock.  A new leader subtracts the time
+ *                 since then from the time to live. */
 #define LEASE_TIMED 0
 #define LEASE_NEW UINT64_MAX
 
@@ -66,15 +69,15 @@ struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id
 uint64_t statemachine_lease_clock(const struct statemachine *sm);
 /* Returns the shortest time to live among the leases that have had no keepalive in `term`, or
  * UINT64_MAX if there is no such lease.  The leader uses the result to decide how often to log a
- * COMMAND_LEASE_TIME.  That command records how long those leases have gone without a keepalive.
+ * COMMAND_LEASE_TIME, the command that measures how long those leases go without a keepalive.
  *
- * Returns 0 if the leader should log the command soon.  That is the case if the timing has not
- * started yet for a lease from an earlier term, or for thousands of new leases. */
+ * Returns 0 if the leader should log the command soon, because a lease is waiting for its
+ * measurement to begin.  One waiting lease that was renewed in an earlier term is enough for that.
+ * Newly granted leases count only once thousands of them are waiting. */
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term term);
-/* Returns the log index that identifies the current grant of `lease`.  A command that expires the
- * lease carries this index, so that it fails if the lease was granted again or restarted by a
- * KV_TOUCH in the meantime.  The result is never 0, because an index of 0 would disable that
- * check. */
+/* Returns the log index at which `lease` was last granted, or restarted by a KV_TOUCH.  A command
+ * that expires the lease carries this index, and fails if the lease's index has changed in the
+ * meantime.  The result is never 0, because 0 would disable that check. */
 raft_index lease_grant_index(const struct lease *lease);
 /* Returns the next lease that the leader must check for expiry, or NULL if there are no leases.
  * Leases whose deadline was set in an earlier term come first.  The others follow in order of

@@ -27,9 +27,10 @@ bool statemachine_configuration(const struct statemachine *sm, struct configurat
  * replaces it, and remains available for joining nodes (statemachine_first_configuration).  The
  * next flush stores it.  Call this only if no configuration is known yet. */
 void statemachine_bootstrap(struct statemachine *sm, const struct configuration *configuration);
-/* Encodes the configuration and the members' announced names and addresses as a `struct roster`
- * (configuration.h), to be sent to a witness.  The caller must release the result.  Returns NULL
- * before the first configuration entry is applied, and while the configuration is joint. */
+/* Encodes the cluster configuration, with the members' names and addresses, as a `struct roster`
+ * (configuration.h).  The result is sent to a witness (a voter without data), which cannot learn
+ * the members from a log.  The caller must release the result.  Returns NULL before the first
+ * configuration entry is applied, and while the configuration is joint. */
 struct blob *statemachine_roster(const struct statemachine *sm);
 /* A witness stores no data and applies no entries, so it learns the members from the list that
  * statemachine_roster has encoded on another node.  This function stores that list.  Returns false
@@ -45,12 +46,14 @@ bool statemachine_was_removed(const struct statemachine *sm, raft_id id);
 /* Returns the name and addresses that member `id` has announced, or NULL if it has announced none.
  * The pointer is valid until the next entry is applied. */
 const struct member_info *statemachine_member(const struct statemachine *sm, raft_id id);
-/* Copies the announced names and addresses of all members to `out`, which must have MEMBERS_MAX
- * elements, and returns their number.  The strings are valid until the next entry is applied. */
+/* Copies the name and addresses that each member has announced to `out`, which must have
+ * MEMBERS_MAX elements.  Returns the number of members copied.  The strings are valid until the
+ * next entry is applied. */
 uint32_t statemachine_members(const struct statemachine *sm, struct member_info *out);
 
-/* Returns the cluster version at the applied index.  This version selects the rules by which the
- * next entry is applied, so that different releases get the same result. */
+/* Returns the cluster version (the feature level that all members use) at the applied index.  It
+ * selects the rules for applying the next entry, so that nodes that run different releases of
+ * Holdfast get the same result. */
 uint16_t statemachine_version(const struct statemachine *sm);
 
 /* Returns the timeline, a number that identifies this cluster's sequence of revisions.  A cluster

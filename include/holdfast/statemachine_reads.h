@@ -1,17 +1,17 @@
 /* statemachine_reads.h - reads keys, ranges, changes and histories from the state machine.
  *
- * Each read names a *view* (kv.h), which is a position in the history.  The read sees all changes
- * before that position.  kv_view_at(R) is the state at revision R.  The data in a view never
- * changes, so a long read can pause and continue while later entries are applied.
+ * Each read is made at a position in the history, called its *view* (kv.h), and sees all changes
+ * before that position.  kv_view_at(R) is the view of the state at revision R.  The data in a view
+ * never changes, so a long read can pause and continue while later entries are applied.
  *
- * A view must not be later than kv_view_at(statemachine_revision).  A view in the middle of a
- * partly applied revision is valid only if an operation of that revision has returned it
- * (kv_result.view).
+ * A view must not be later than kv_view_at(statemachine_revision).  A view may lie in the middle of
+ * a partly applied revision only if an operation of that revision has returned the view in
+ * kv_result.view.
  *
- * Compacted versions are deleted some time after the compaction, at a different moment on each node
- * (statemachine_horizon).  These functions return ERR_COMPACTED only once that deletion has begun.
- * So that all nodes answer alike, the caller must itself refuse a new read of a revision before
- * statemachine_compacted.
+ * A compaction does not delete old versions at once.  Each node deletes them later, at a time of
+ * its own choosing (statemachine_horizon).  These functions return ERR_COMPACTED only once that
+ * deletion has begun, so different nodes could answer the same read differently.  To prevent that,
+ * the caller must refuse a new read of any revision before statemachine_compacted.
  *
  * The rules in statemachine.h about time budgets, errors and threads apply here too. */
 #ifndef HOLDFAST_STATEMACHINE_READS_H
@@ -28,9 +28,9 @@
 
 struct statemachine;
 
-/* All reads between these two calls share one read transaction of the state store, so LMDB need not
- * look up its tables again for each read.  Batches may be nested.  Do not call the store's `drain`
- * during a batch. */
+/* These two calls enclose a batch of reads.  All reads in a batch share one read transaction of the
+ * state store, so LMDB need not look up its tables again for each read.  Batches may be nested.
+ * During a batch, do not collect the store's finished writes with its `drain` function. */
 void statemachine_begin_batch(struct statemachine *sm);
 void statemachine_end_batch(struct statemachine *sm);
 
@@ -39,8 +39,8 @@ void statemachine_end_batch(struct statemachine *sm);
  * processor time, and the function stops when it is spent. */
 void statemachine_prefetch(struct statemachine *sm, const struct record *entry, uint64_t *work);
 
-/* Looks up `key` as of `view`, a position in the history.  Returns ERR_KEY_NOT_FOUND if the key
- * does not exist there.  out->key points to the caller's `key`.  out->value points into *buffer,
+/* Looks up `key` as it was at the point `view` in the history.  Returns ERR_KEY_NOT_FOUND if the
+ * key did not exist then.  out->key points to the caller's `key`.  out->value points into *buffer,
  * which the caller must release.  A value larger than `value_max` is left out, and *buffer is then
  * NULL. */
 MUST_CHECK enum err statemachine_get(struct statemachine *sm, struct kv_position view,
@@ -84,9 +84,9 @@ struct list_query {
     bool keys_only; /* Return the items without their values, which then need not be read. */
     /* Only count the matching keys, and return no items.  `limit` and `bytes_max` do not apply. */
     bool count_only;
-    /* List the keys that were put or deleted after the revision being read, instead of the keys
-     * that existed at that revision.  This requires `keys_only`, and each item has only its `key`
-     * set. */
+    /* If true, lists the keys that were put or deleted after the revision being read, instead of
+     * the keys that existed at that revision.  `keys_only` must be set too.  Each returned item has
+     * only its `key` set. */
     bool changed_only;
     /* List only the keys of clients that hold or wait for a lock.  These keys have the form
      * NAME/LEASE, where LEASE is the id of an existing lease (lock_key.h).  If this is set,
@@ -126,9 +126,9 @@ struct list_result {
     bool more; /* True if the page is complete and the range has further keys. */
     /* The key after which the list continues.  If `more` is set, this is the page's last key. */
     struct blob *last;
-    /* Used only by statemachine_list.  A list may skip the keys of a folder (keys grouped by a
-     * delimiter), or a range that the client may not read.  After such a skip, this is the key at
-     * which the list resumes. */
+    /* Only statemachine_list uses this field.  A list may skip keys that the client may not read,
+     * or keys that a delimiter groups into one folder.  After a skip, this is the key at which the
+     * list resumes. */
     struct blob *bound;
 };
 /* Frees the memory that `result` holds, and zeroes it for reuse. */
@@ -155,14 +155,17 @@ struct changes_query {
     /* The call stops in the middle of a revision once it has examined this many bytes of it. */
     size_t revision_bytes_max;
     struct slice match; /* If not empty, only keys that match this pattern (pattern.h) count. */
-    /* If not 0, the call stops at the end of a revision once it has spent this many units of its
-     * time budget `*work`.  Use this limit instead of a small `*work` to learn the true cost of the
-     * call: `*work` cannot drop below 0, so it would hide any overrun in the last revision. */
+    /* If not 0, the call stops at the end of a revision once it has spent this much of `*work`, the
+     * time budget passed to statemachine_changes.
+     *
+     * Passing a small `*work` would also stop the call, but would hide its true cost.  The last
+     * revision may overrun the budget, and `*work` cannot drop below 0 to show that. */
     uint64_t work_max;
 };
-/* Appends to `out` the changes that `query` selects, oldest first, starting at the position *at.
- * Advances *at past all changes that it has examined, at most to the end of
- * statemachine_applied_revision.  The time budget `*work` is checked only between revisions.
+/* Appends to `out` the changes that `query` selects, oldest first.  *at says where to start, as a
+ * revision and an index within it.  The function advances *at past all changes that it has
+ * examined, but never beyond the revision that statemachine_applied_revision returns.  The time
+ * budget `*work` is checked only between revisions.
  *
  * Returns ERR_COMPACTED if this node may have deleted the changes at *at, or if *at lies in a
  * revision that an import from etcd has copied without its history. */
@@ -170,13 +173,15 @@ MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct c
                                          struct kv_position *at, struct kv_page *out,
                                          uint64_t *work);
 
-/* Selects the changes that statemachine_history returns.  The history consists of the changes after
- * the compaction revision, and of the versions that were current at that revision. */
+/* Selects the changes that statemachine_history returns.  The available history has two parts: all
+ * changes after the compaction revision, and the version that each key had at the compaction
+ * revision. */
 struct history_query {
     struct slice key;    /* The key whose history is wanted.  If it is empty, `prefix` applies. */
     struct slice prefix; /* If `key` is empty, the history covers all keys with this prefix. */
-    /* Only changes before this position are returned, which lets a client ask for the next page.
-     * If its revision is 0, the page begins with the newest change. */
+    /* Only changes older than this one (a revision and an index within it) are returned, which lets
+     * a client ask for the next page.  If `before.revision` is 0, the page begins with the newest
+     * change. */
     struct kv_position before;
     bool keys_only;
     /* The most changes to return, at least 1.  A page also ends at PAGE_BYTES_MAX bytes. */
@@ -206,8 +211,10 @@ struct history_result {
 /* Frees the memory that `result` holds, and zeroes it for reuse. */
 void history_result_clear(struct history_result *result);
 
-/* Reads one page of the history of a key or a prefix, newest change first.  The page starts before
- * the position `query->before` if that is set, and otherwise at statemachine_applied_revision.
+/* Reads one page of the history of a key or a prefix, newest change first.  If `query->before` is
+ * set, the page starts with the newest change before that point in the history.  Otherwise it
+ * starts at statemachine_applied_revision.
+ *
  * Call this repeatedly until `result->complete` is set.  A compaction between two calls is not an
  * error; it only shortens the history. */
 MUST_CHECK enum err statemachine_history(struct statemachine *sm, const struct history_query *query,
@@ -221,9 +228,11 @@ struct program_run;
 struct program_run *program_run_new(void);
 void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL. */
 /* Runs the read-only transaction `command` until the time budget `*work` is spent.  Call it again
- * with the same arguments until it sets *done.  `result` is what applying the command from the log
- * would give, and points into `run`.  Returns ERR_COMPACTED if this node has meanwhile begun to
- * delete versions that the transaction needs (see program_run_oldest). */
+ * with the same arguments until it sets *done.  `result` is then the same as if the command had
+ * been applied from the log, and it points into `run`.
+ *
+ * Returns ERR_COMPACTED if this node has meanwhile begun to delete old key versions that the
+ * transaction needs (see program_run_oldest). */
 MUST_CHECK enum err statemachine_query(struct statemachine *sm, struct program_run *run,
                                        struct slice command, uint64_t *work,
                                        struct command_result *result, bool *done);
@@ -241,11 +250,13 @@ size_t program_run_bytes(const struct program_run *run);
 
 /* Returns the oldest revision that a new read can see, with its time. */
 struct moment statemachine_oldest(const struct statemachine *sm);
-/* Finds the revision that `when` refers to, and its time.  For a time, this is the last revision at
- * or before that time.  An age, such as 15m, counts back from `now_ms`.
+/* Finds the revision that `when` refers to, and stores it in *out together with its time.  If
+ * `when` is a time, the result is the last revision at or before that time.  If it is an age, such
+ * as 15m, it counts back from `now_ms`.
  *
- * Returns ERR_COMPACTED, with the oldest readable revision in *out, if `when` is older than that
- * revision.  Returns ERR_OUT_OF_RANGE, with the latest revision in *out, for a future revision. */
+ * Returns ERR_COMPACTED if `when` lies before the oldest readable revision, and puts that revision
+ * in *out.  Returns ERR_OUT_OF_RANGE if `when` is a future revision, and puts the latest revision
+ * in *out. */
 MUST_CHECK enum err statemachine_resolve(struct statemachine *sm, struct when when, uint64_t now_ms,
                                          struct moment *out);
 

@@ -22,26 +22,29 @@ struct jump {
 };
 enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
 /* Returns the revision at which a restored or recovered cluster continues.  The revision is
- * normally derived from jump->now_ms.  If that time is implausible, *fault says why, and the result
- * is a fixed distance above the old revision instead. */
+ * normally derived from the wall-clock time `jump->now_ms`.  If that time is implausible, *fault
+ * says why, and the result is `jump->latest.revision` plus a fixed step instead. */
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
 
-/* Describes a restore.  statemachine_restore rolls the state back to `revision`.  From the other
- * fields, the restored cluster later computes a higher revision at which it continues. */
+/* The arguments of statemachine_restore, which rolls the state back to `revision`.  The restored
+ * cluster later skips ahead to a revision that the old cluster cannot have reached.  `latest` and
+ * `min_revision` are the inputs for choosing that revision (see jump_target). */
 struct restore_point {
     uint64_t revision;
     struct moment latest; /* The state's last revision and its time, from before any rollback. */
     uint64_t min_revision;
 };
-/* Prepares a restored state while no node runs on it.  Rolls back all revisions after
- * point->revision, and marks the state so that the next applied entry raises the revision
- * (jump_target).  Call it again until it sets *done; the state may be flushed between calls.
+/* Prepares a restored state, before any node runs on it.  Rolls back all revisions after
+ * point->revision.  Also marks the state so that the next applied entry raises the revision above
+ * all revisions of the old cluster (see jump_target).
+ *
+ * Call this function repeatedly until it sets *done.  The state may be flushed between calls.
  * Returns ERR_OUT_OF_RANGE if point->revision is compacted or does not exist yet. */
 MUST_CHECK enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
                                          uint64_t *work, bool *done);
-/* Returns true if the state was restored and has applied no entry since.  Clients must not see the
- * state yet, because only the next entry raises its revision above all revisions of the old
- * cluster. */
+/* Returns true if the state was restored from a backup and has applied no log entry since.  The
+ * next entry will raise the revision above all revisions of the old cluster.  Until then, clients
+ * must not see the state. */
 bool statemachine_awaits_jump(const struct statemachine *sm);
 
 #endif

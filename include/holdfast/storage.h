@@ -1,13 +1,16 @@
 /* storage.h - what the three stores (log_store.h, state_store.h, snapshot_store.h) have in common.
  *
  * Each store is a table of functions with two implementations.  One uses LMDB and has a writer
- * thread.  The other keeps its data in memory, and can simulate crashes.  Call the stores only on
- * the event loop's thread: `submit` queues a job, and `drain` returns the finished jobs in order.
- * In between, the job belongs to the store.
+ * thread.  The other keeps its data in memory, and can simulate crashes.
  *
- * A failed commit ends the process with EXIT_STATUS_IO.  The exception is a full disk or a full
- * LMDB map that is found before any fdatasync has begun: the job then waits for space.  Reading a
- * record that does not match its checksum returns ERR_CORRUPT, and the caller must stop serving. */
+ * Call the stores only on the event loop's thread.  `submit` queues a job, and `drain` returns the
+ * finished jobs in order.  In between, the job belongs to the store.
+ *
+ * A failed commit ends the process with EXIT_STATUS_IO.  There is one exception: if the disk or
+ * LMDB's map turns out to be full before any fdatasync has begun, the job waits for space.
+ *
+ * Reading a record that does not match its checksum returns ERR_CORRUPT, and the caller must stop
+ * serving. */
 #ifndef HOLDFAST_STORAGE_H
 #define HOLDFAST_STORAGE_H
 
@@ -19,36 +22,40 @@
 /* This is LMDB's usual page size.  Use it only for estimates, because a file may have another. */
 enum { PAGE_BYTES = 4096 };
 
-/* How much disk space a store holds, and how much more it could get.  Fragmentation does not
- * matter: large rows are stored in parts, so any allocated page is usable unless it is in use or
- * pinned by a reader. */
+/* How much disk space a store holds, and how much more it could get.
+ *
+ * These figures can ignore fragmentation, because large rows are stored in parts and need no
+ * contiguous pages.  So the store can use every free page that no reader pins. */
 struct store_space {
-    /* The disk blocks that the store holds, used or not.  This excludes a small reserve for LMDB's
-     * list of free pages. */
+    /* The size of the disk blocks that the store holds, whether or not they contain data.  This
+     * excludes a small reserve for LMDB's list of free pages. */
     uint64_t allocated_bytes;
-    /* The size of LMDB's map allows `allocated_bytes` to grow up to this value. */
+    /* The upper limit for `allocated_bytes`, which follows from the size of LMDB's map. */
     uint64_t limit_bytes;
-    /* The free space of the file system.  It includes the blocks of a replaced data file that is
-     * still being closed.  UINT64_MAX means that the file system has no size limit. */
+    /* The free space of the file system.  If the store has just replaced its data file and is still
+     * closing the old one, the old file's blocks already count as free.  UINT64_MAX means that the
+     * file system has no size limit. */
     uint64_t disk_bytes;
-    /* The size of the largest snapshot that would fit in place of this store. */
+    /* The size of the largest snapshot that this node has room to install as a replacement for this
+     * store. */
     uint64_t snapshot_bytes;
     /* The size of the freed pages that LMDB cannot reuse yet, because an open read transaction may
      * still need them. */
     uint64_t pinned_bytes;
-    /* The pid of the process with the oldest read transaction.  It is 0 if no pages are pinned, or
-     * if that process is this one or runs in another container. */
+    /* The pid of the process with the oldest read transaction.  It is 0 if `pinned_bytes` is 0, if
+     * the transaction belongs to our own process, or if its process runs in another container. */
     long pinned_by;
     uint64_t file_bytes; /* The length of the data file. */
     uint32_t page_bytes;
     /* True if the file system needs new blocks to overwrite old ones, as btrfs does.  The store
-     * then reserves its spare disk blocks in a separate file.  A snapshot of the file system can
-     * prevent the store from freeing those blocks. */
+     * then reserves disk space in a separate filler file, which it shrinks when it needs the space.
+     * If a snapshot of the file system shares the filler's blocks, shrinking may free nothing. */
     bool copies_on_write;
-    bool blocked;           /* True while a job cannot be written for lack of space. */
+    bool blocked; /* True while the store cannot carry out a write for lack of disk space. */
     enum shortage shortage; /* Why the file system refused the store's last allocation. */
-    /* True for a second after the file system has refused an allocation.  `disk_bytes` cannot be
-     * trusted during that time, because some quotas do not show in it. */
+    /* True for one second after the file system has refused an allocation.  `disk_bytes` cannot be
+     * trusted during that time, because the cause may be a file system quota that `disk_bytes` does
+     * not reflect. */
     bool was_refused;
 };
 
@@ -79,8 +86,8 @@ struct storage_options {
 };
 
 /* Returns true if the calling thread's last storage error may be temporary: a lock was held, or a
- * disk was full, read-only or unreachable.  Only errors that came with a `message` are
- * considered. */
+ * disk was full, read-only or unreachable.  This covers only errors from the storage functions that
+ * describe their error in a `message` argument. */
 bool storage_failure_is_temporary(void);
 
 #endif

@@ -15,8 +15,8 @@ enum {
     TCP_PROBE_MS = TCP_SILENCE_MS / 3,
 };
 
-/* Sets the options of an outgoing connection.  In addition to the keepalive probes, the connection
- * fails if the server accepts none of the data sent to it for TCP_SILENCE_MS. */
+/* Sets the options of an outgoing connection.  It turns on keepalive probes.  It also makes the
+ * connection fail if the server accepts none of the data sent to it for TCP_SILENCE_MS. */
 void tcp_setup_client(int fd);
 
 /* Sets the options of a listening socket, which the accepted connections inherit.  Accepted

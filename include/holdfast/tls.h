@@ -63,7 +63,7 @@ enum tls_reload {
  * loaded only when two calls in a row see the same files. */
 enum tls_reload tls_reload(struct tls *tls, bool now, char *why);
 /* Returns the earliest expiry time in our own certificate chain, in seconds since 1970.  Returns 0
- * if the settings use a cluster key. */
+ * if the settings use a shared secret (a cluster key) instead of certificates. */
 int64_t tls_expires(const struct tls *tls);
 /* Returns a number that increases each time the files are loaded. */
 unsigned tls_generation(const struct tls *tls);
@@ -74,11 +74,11 @@ bool tls_is_optional(const struct tls *tls);
 
 /* ---- Creating connections.  tls_accept and tls_connect never return NULL. */
 
-/* Creates the server's side of a TLS connection.  The caller sets the socket afterwards, keeps
- * EV_READ disabled, and reads with tls_read, which also performs the handshake. */
+/* Creates the server's side of a TLS connection.  The caller must then set the socket on the
+ * bufferevent, keep EV_READ disabled, and read with tls_read, which also performs the handshake. */
 struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
-/* Creates the client's side of a TLS connection.  `tls` must be set up for links between nodes,
- * with either tls_files.is_peer_link or a cluster key.
+/* Creates the client's side of a TLS connection.  `tls` must be set up for links between nodes:
+ * either with tls_files.is_peer_link, or with cluster keys (secrets that all nodes share).
  *
  * The other side's certificate must be valid for `host`, which is a name or an IP address.  If
  * `host` is NULL, the caller must check the certificate later with tls_matches_host.  `key` is the
@@ -86,11 +86,12 @@ struct bufferevent *tls_accept(struct tls *tls, struct event_base *base);
  * flags. */
 struct bufferevent *tls_connect(struct tls *tls, struct event_base *base, const char *host,
                                 unsigned key, int options);
-/* Returns the number of cluster keys, or 1 if the settings use certificates.  While keys are being
- * rotated, the other side may know only one of them, so a client should try each. */
+/* Returns the number of cluster keys (secrets that all nodes share instead of certificates), or 1
+ * if the settings use certificates.  While keys are being rotated, the other node may know only one
+ * of them, so the connecting node should try each. */
 unsigned tls_keys(struct tls *tls);
-/* Returns true if our own certificate is valid for `host`.  Always returns true with a cluster
- * key. */
+/* Returns true if our own certificate is valid for `host`.  Always returns true if `tls` uses a key
+ * shared by all nodes (a cluster key) instead of certificates. */
 bool tls_own_matches_host(struct tls *tls, const char *host);
 
 /* Returns true if the bufferevent uses TLS.  All functions from here to tls_explain_error also
@@ -109,7 +110,8 @@ bool tls_has_expired(struct bufferevent *bev);
  * than IDENTITY_NAME_MAX. */
 bool tls_common_name(struct bufferevent *bev, char out[IDENTITY_NAME_MAX + 1]);
 /* Returns true if the other side's verified certificate is valid for `host`.  Always returns true
- * for a plain connection, and for a connection made with a cluster key. */
+ * if the connection has no certificates: it is plain, or uses the secret that all nodes share (the
+ * cluster key). */
 bool tls_matches_host(struct bufferevent *bev, const char *host);
 /* Writes to `out`, in a few words, why a connection from tls_connect has failed.  The text is empty
  * if TLS was not the cause.  Returns true if the other side answered in plain text instead of TLS.

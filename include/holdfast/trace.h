@@ -45,8 +45,8 @@ struct trace_span {
     /* True if the span covers a whole request, and false if it covers one stage of a request. */
     bool server;
     int status; /* The HTTP status of the response, or 0 if the span has none. */
-    /* The caller gives both times as microseconds before the call of tracer_add.  That function
-     * converts them to wall-clock times. */
+    /* The caller gives both times as ages: how many microseconds before the call to tracer_add the
+     * span began and ended.  tracer_add converts them to wall-clock times. */
     uint64_t began_us, ended_us;
 };
 
@@ -60,10 +60,12 @@ struct tracer *tracer_new(const char *url, const char *node, uint32_t per_millio
  * `tracer` is NULL. */
 void tracer_free(struct tracer *tracer);
 
-/* Creates the context for the span of an incoming request.  `header` is the request's `traceparent`
- * header, or NULL.  With a valid header, the span joins the client's trace, and `parent` receives
- * the client's span id.  Otherwise the request begins a new trace if it is sampled, and *out is all
- * zeros if it is not.  Any thread may call this. */
+/* Fills *out with the context for the span of an incoming request.  `header` is the request's
+ * `traceparent` header, or NULL.  Any thread may call this.
+ *
+ * With a valid header, the span joins the client's trace, and `parent` receives the client's span
+ * id.  Without one, only a sample of the requests begins a new trace.  For the other requests, *out
+ * is all zeros. */
 void tracer_begin(struct tracer *tracer, const char *header, struct trace_context *out,
                   unsigned char parent[8]);
 /* Queues a finished span for export, or drops it if the queue is full.  Any thread may call

@@ -18,14 +18,15 @@
  * passes them in, usually as node_state_checks. */
 struct state_checks {
     bool (*row_decodes)(enum state_table table, struct slice key, struct slice content);
-    /* Loads a state machine from a read-only store, after all other checks have passed.  The
-     * in-memory snapshot store does not call this function. */
+    /* Checks that a state machine can be loaded from the read-only `store`.  It is called after all
+     * other checks have passed.  The in-memory snapshot store skips this check. */
     enum err (*load)(struct state_store *store);
 };
 
 struct verifier {
-    /* If the caller sets this after verifier_init, it is called for each row.  `damage` is NULL for
-     * an intact row, and otherwise a phrase such as "is malformed". */
+    /* An optional callback, which the caller may set after verifier_init.  The verifier calls it
+     * for each row.  `damage` is NULL for an intact row, and otherwise a phrase such as "is
+     * malformed". */
     void (*on_row)(void *arg, enum state_table table, struct slice key, const char *damage);
     /* An optional callback, which the caller may set after verifier_init.  The verifier calls it
      * before each LMDB page.  The callback may sleep, or return false to end the verification with
@@ -33,8 +34,9 @@ struct verifier {
     bool (*proceed)(void *arg);
     void *arg;
 
-    /* The next fields are read from the state's `meta` table.  info.size, info.checksum and
-     * info.space are set only when a snapshot or a backup is verified. */
+    /* `info` and the fields up to `cluster_version` are read from the state's `meta` table.  The
+     * exceptions are info.size, info.checksum and info.space, which are set only when a snapshot or
+     * a backup is verified. */
     struct snapshot_info info;
     /* `cluster` is the id of the cluster that the state belongs to.  `origin` is the id of the
      * original cluster, before any restores or recoveries, or 0 if that is unknown. */
@@ -47,20 +49,22 @@ struct verifier {
     /* After an error, a phrase that describes it, such as "holds 31 keys, but the recorded count is
      * 30". */
     char fault[STORAGE_MESSAGE_MAX];
-    /* True if the error is not damage, but a version that this program cannot read. */
+    /* True if verification failed because the backup's format is too new for this program, and not
+     * because of damage. */
     bool unsupported;
 
     /* This field and all following ones are private to the verifier. */
     const struct state_checks *checks;
     uint64_t sum, compacted, meta_digest;
-    /* True if the state was flushed while a large log entry was only partly applied.  The key count
-     * and the digest of the rows must then match the next two fields, instead of those in
-     * `info`. */
+    /* True if the state was flushed while a large log entry was only partly applied.  The verifier
+     * then compares its computed key count and digest with `unfinished_keys` and
+     * `unfinished_digest`, instead of with the values in `info`. */
     bool is_unfinished;
     uint64_t unfinished_keys, unfinished_digest;
 };
 
-/* Prepares `verifier` for one verification.  If `checks` is NULL, rows may have any contents. */
+/* Prepares `verifier` for one verification.  If `checks` is NULL, the state machine's checks of the
+ * rows' contents are skipped. */
 void verifier_init(struct verifier *verifier, const struct state_checks *checks);
 
 /* Compares a successfully verified snapshot with what its sender announced.  Returns ERR_CORRUPT if

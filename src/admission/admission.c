@@ -1,8 +1,8 @@
 /* admission.c - extracts a request's credential, and applies the rate limits.
  *
- * The limits count each client under its "client key", which is a hash of its identity or, for an
- * anonymous client, of its address.  The hash has a random seed, so a client cannot choose its
- * key. */
+ * The rate limiter tells clients apart by a "client key".  This is a hash of the client's identity,
+ * or of its address if it is anonymous.  The hash has a random seed, so a client cannot choose its
+ * client key. */
 #include <holdfast/admission.h>
 
 #include "audit_writer.h"
@@ -30,7 +30,8 @@ enum {
     /* An address may fail to authenticate FAILURES times in FAILURES_MS before it is locked out. */
     FAILURES = 20,
     FAILURES_MS = 60 * 1000,
-    /* The audit log records up to REFUSALS refused requests of one client in REFUSALS_MS. */
+    /* The audit log records at most REFUSALS refused requests per client in each period of
+     * REFUSALS_MS. */
     REFUSALS = 600,
     REFUSALS_MS = 60 * 1000
 };
@@ -54,18 +55,19 @@ struct admission {
     /* The tokens that the node has recently found valid.  Each of these tokens gets its own rate
      * limits. */
     struct recent_keys verified;
-    /* Cookies that hold an encrypted token, and that the node has recently found valid.  They are
-     * kept apart from `verified` because a client can create any number of cookies, and these would
-     * evict other clients' tokens from that table. */
+    /* The cookies that the node has recently found valid.  Each cookie holds an encrypted token.  A
+     * client can create any number of cookies, so if they were stored in `verified`, they could
+     * evict other clients' tokens. */
     struct recent_keys verified_cookies;
     /* The login tokens (issued for a password) that were used here, with the time of the last
      * use. */
     struct recent_keys logins;
-    /* Hashes of the password logins that have recently failed.  admission_guess_key computes
-     * them. */
+    /* The combinations of user, address and wrong password that were recently tried, as hashes from
+     * admission_guess_key.  A repeated attempt can then be refused without the slow password
+     * check. */
     struct recent_keys bad_guesses;
-    /* By this time every lockout for failed authentication has ended, so later requests can skip
-     * the lookup in `failures`. */
+    /* A client is locked out for a while after too many failed authentications.  All current
+     * lockouts end by this time, so later requests can skip the lookup in `failures`. */
     atomic_uint_fast64_t failures_until_ms;
     /* Not every refused request is written to the audit log.  `omitted` counts those that were left
      * out since admission_take_omitted last reported the count.  `omitted_ms` is the time of that
@@ -140,7 +142,8 @@ void admission_set_limits(struct admission *admission, const struct admission_co
  * each request.  The cache does not say whether a token is valid.  The node checks that for each
  * request. */
 
-/* Only headers of exactly this size are cached: "Bearer " (7 bytes) and a token of the cluster. */
+/* Only Authorization headers of exactly this size are cached: "Bearer " (7 bytes), followed by a
+ * token that the cluster has issued. */
 enum { CACHED_HEADER_SIZE = 7 + TOKEN_TEXT_SIZE };
 enum { SLOTS = 64, WORDS = (CACHED_HEADER_SIZE + 7) / 8 };
 
@@ -208,7 +211,7 @@ bool admission_is_root(struct admission *admission, const struct credential *cre
            root_tokens_have(admission->root_tokens, credential->digest, now_ms);
 }
 
-/* Returns a 64-bit hash of the `n` parts, which is never 0.  It is a SHA-256 that includes this
+/* Returns a nonzero 64-bit hash of the `n` parts.  It is taken from a SHA-256 of the parts and this
  * process's random secret.  Use it instead of the faster hash_of wherever a collision would wrongly
  * grant or deny access. */
 static uint64_t secret_key_of(const struct admission *admission, const struct slice *parts,
@@ -308,9 +311,9 @@ struct blob *admission_seal(const char *authorization, const struct credential *
     return sealed;
 }
 
-/* Decrypts the root token in a cookie, and returns true if the token is still valid.  The
- * encryption key depends on the token, and the cookie does not say which root token it holds.  So
- * the key of each current root token is tried. */
+/* Decrypts the root token in the cookie `sealed`, and returns true if the token is still valid.
+ * The cookie is encrypted with a key that is derived from the token, but does not say which of the
+ * root tokens it holds.  So this function tries the key of each current root token. */
 static bool unseal_root_token(struct admission *admission, struct slice sealed, uint64_t now_ms,
                               struct credential *out)
 {
@@ -395,9 +398,10 @@ uint64_t admission_address_key(const struct admission *admission, const char *ad
     return hash_of(admission, CREDENTIAL_NONE, ip, 8);
 }
 
-/* Returns the key under which admission->verified remembers a valid token.  The hash covers both
- * the id and the digest of the secret.  Otherwise an attacker who knows only the id, or has the
- * secret of another token, could pass as this token and use up its rate limit. */
+/* Returns the key under which `admission->verified` remembers a valid token.  The hash covers both
+ * the token's id and the digest of its secret.  With only one of the two, an attacker could be
+ * mistaken for this token's holder and use up its rate limit, for example just by knowing the
+ * id. */
 static uint64_t hash_of_token(const struct admission *admission,
                               const struct credential *credential)
 {
@@ -423,8 +427,8 @@ static bool was_verified(const struct admission *admission, const struct credent
     return recent_keys_get(&admission->verified, hash_of_token(admission, credential)) != 0;
 }
 
-/* A verified token is counted under a hash of its id alone, so that the token and all cookies made
- * from it share one limit. */
+/* For a verified token, the rate limits count requests under a hash of the token's id alone.  So
+ * the token and all browser cookies that were made from it share one limit. */
 uint64_t admission_client_key(const struct admission *admission,
                               const struct credential *credential, uint64_t address_key)
 {
@@ -486,8 +490,9 @@ bool admission_has_failures(const struct admission *admission, uint64_t now_ms)
 
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms)
 {
-    /* The rate limiter for failed authentications drains a full bucket in FAILURES_MS.  Allow twice
-     * that time, because concurrent failures may have overfilled the bucket. */
+    /* Note the time by which every lockout will have ended.  The rate limiter for failed
+     * authentications drains a full bucket in FAILURES_MS.  Allow twice that time, because
+     * concurrent failures may have overfilled the bucket. */
     atomic_store_explicit(&admission->failures_until_ms, now_ms + 2 * FAILURES_MS,
                           memory_order_relaxed);
     rate_limiter_charge(admission->failures, admission_address_key(admission, address), 1, now_ms);
@@ -499,9 +504,9 @@ uint64_t admission_lockout_ms(struct admission *admission, const char *address, 
                                 now_ms);
 }
 
-/* Failed logins are limited per address and user name.  The name is hashed to one of only 16
- * groups, so that an attacker who invents names gets at most 16 times the limit from one
- * address. */
+/* Returns the key under which failed logins are rate-limited.  It combines the address and the user
+ * name.  The name is first hashed to one of only 16 groups, so that an attacker who invents names
+ * gets at most 16 times the limit from one address. */
 uint64_t admission_login_key(const struct admission *admission, const char *address,
                              struct slice name)
 {

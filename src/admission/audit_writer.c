@@ -30,13 +30,14 @@ struct audit {
     /* The lines to write.  The event QUEUE_WOKEN on this queue asks the thread to reopen the
      * file. */
     struct job_queue lines;
-    _Atomic uint64_t lost; /* The number of lines that were dropped since the last report. */
+    /* The number of lines that were dropped since the last error message about lost lines. */
+    _Atomic uint64_t lost;
 
     /* While the writer thread runs, no other thread uses the remaining fields. */
     char *path;
     int fd;
-    /* True if a failed write left half a line in the file, so the next write must add a line
-     * feed. */
+    /* True if a failed write left half a line in the file.  The next write must then begin with a
+     * line feed. */
     bool torn;
     bool reopen_failed; /* True if the last attempt to reopen the file failed. */
     uint64_t logged_ms;

@@ -5,8 +5,8 @@
  * which stores only the SHA-256 of SECRET.  SECRET is 32 random bytes and cannot be guessed, so it
  * needs neither a salt nor a slow hash.
  *
- * A user has a password instead, which is hashed with scrypt.  The hash is the private key that
- * signs the user's login tokens. */
+ * A user logs in with a password, and gets a temporary login token.  The password is hashed with
+ * scrypt, and the hash serves as the private key that signs the login token. */
 #include "credential.h"
 
 #include <holdfast/base64.h>
@@ -27,7 +27,8 @@
 #include <strings.h>
 
 enum {
-    PREFIX_SIZE = 3, /* The length of "hf_". */
+    /* The length of "hf_", with which every token of the form hf_ID_SECRET begins. */
+    PREFIX_SIZE = 3,
     ID_SIZE = 16,
     SECRET_AT = PREFIX_SIZE + ID_SIZE + 1,
     SECRET_SIZE = 43,
@@ -118,10 +119,12 @@ static void write_message(uint64_t user, const struct login_fields *fields,
     memcpy(out + 8, fields->issued_ms, sizeof fields->issued_ms);
 }
 
-/* Computes the digest that the cluster stores for a user: the SHA-256 of the user's public key.
- * For an ordinary token, the cluster stores the digest of its secret.  An attacker who knows the
- * public key still cannot present it as a token's secret, because a secret has 43 bytes and the key
- * has 32. */
+/* Computes the digest that the cluster stores for a user with a password: the SHA-256 of the public
+ * key that verifies the user's login tokens.
+ *
+ * For an ordinary token, the cluster stores the SHA-256 of the token's secret instead.  An attacker
+ * might therefore try to present a user's public key as a token's secret.  That fails, because a
+ * secret must have 43 bytes and the key has 32. */
 static void digest_key(const struct login_fields *fields, unsigned char out[AUTH_DIGEST_SIZE])
 {
     credential_digest(slice_of(fields->public_key, sizeof fields->public_key), out);
@@ -205,9 +208,10 @@ bool login_token_is_signed(struct slice text)
 
 /* ---- passwords */
 
-/* Derives the user's key pair from `password`.  Writes a login token signed with the private key to
- * `text`, and the digest of the public key to `digest`.  The password is correct if `digest` equals
- * the user's stored digest.  An empty password gets a random key, so it never matches. */
+/* Derives the user's key pair from `password`.  Writes to `text` a login token that is signed with
+ * the private key, and writes to `digest` the digest of the public key.  The password is correct if
+ * `digest` equals the user's stored digest.  For an empty password the key pair is random, so the
+ * digest never matches. */
 static enum err derive(const struct auth_token *user, struct slice password, uint64_t wall_ms,
                        char text[LOGIN_TOKEN_SIZE + 1], unsigned char digest[AUTH_DIGEST_SIZE])
 {

@@ -13,8 +13,8 @@ enum { CREDENTIAL_SECRET_MIN = 16, CREDENTIAL_SECRET_MAX = 256 };
 struct authorization {
     /* The user name of Basic authentication, or "" if the header gives no name. */
     char name[IDENTITY_NAME_MAX + 1];
-    /* The length of `secret`, which has CREDENTIAL_SECRET_MIN to CREDENTIAL_SECRET_MAX visible
-     * characters. */
+    /* The length of `secret`, from CREDENTIAL_SECRET_MIN to CREDENTIAL_SECRET_MAX.  The secret has
+     * only visible characters. */
     size_t size;
     char secret[CREDENTIAL_SECRET_MAX + 1];
 };

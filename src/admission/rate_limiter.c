@@ -1,12 +1,12 @@
-/* rate_limiter.c - limits the rate of each client with a leaky bucket.
+/* rate_limiter.c - limits the request rate of each client with a leaky bucket.
  *
  * Each request adds to its client's bucket, and the bucket drains at the allowed rate.  A request
- * is admitted while the bucket is not full, and may overfill it.  So a request of any size can be
- * admitted, but a large one delays the next.
+ * is admitted as long as the bucket is not full, even if the request overfills it.  So a request of
+ * any size can be admitted, but a large request delays the client's next request.
  *
- * The buckets are in an eight-way set-associative table, where the slot of an empty bucket can be
- * reused.  The table is indexed by the client key, a hash that clients cannot choose
- * (admission.c). */
+ * The buckets are kept in a hash table, which is organised like an eight-way set-associative cache.
+ * Once a bucket has drained, another client can take its slot.  The table is indexed by a hash of
+ * the client's identity or address, and clients cannot choose that hash (admission.c). */
 #include "rate_limiter.h"
 
 #include <holdfast/arithmetic.h>
@@ -21,17 +21,19 @@ enum { WAYS = 8 };
 
 struct bucket {
     uint64_t client_key, at_ms;
-    /* The bucket's level at the time `at_ms`, multiplied by the limiter's `period_ms`.  With this
-     * scaling, the level falls by exactly `limit` each millisecond, so no fractions are needed. */
+    /* How much the client has used and has not yet drained from this leaky bucket, as of `at_ms`.
+     * The amount is multiplied by the limiter's `period_ms`.  It then falls by exactly `limit` each
+     * millisecond, so no fractions are needed. */
     uint64_t fill;
 };
 
 struct rate_limiter {
     pthread_mutex_t mutex; /* Protects `buckets` and `limit`. */
     atomic_bool limited;
-    /* Each client may use `limit` units in `period_ms`.  Switching the limiter off clears only
-     * `limited`, and leaves `limit` unchanged.  Another thread may have just seen `limited` as
-     * true, and must not divide by 0. */
+    /* Each client may use `limit` units in `period_ms`.
+     *
+     * Switching the limiter off clears `limited`, but does not set `limit` to 0.  Another thread
+     * may have just seen `limited` as true, and may be about to divide by `limit`. */
     uint64_t limit, period_ms;
     uint32_t sets;
     struct bucket buckets[];
@@ -80,9 +82,9 @@ static void leak(const struct rate_limiter *limiter, struct bucket *bucket, uint
     bucket->at_ms = now_ms;
 }
 
-/* Returns the client's bucket, drained up to `now_ms`.  If the client has no bucket, returns NULL
- * unless `make` is true.  With `make`, the client takes over the emptiest of the WAYS buckets that
- * its key maps to. */
+/* Returns the client's leaky bucket, drained up to `now_ms`.  If the client has no bucket, returns
+ * NULL unless `make` is true.  With `make`, the client gets an existing bucket: `client_key`
+ * selects a set of WAYS buckets, and the client takes over the emptiest of those. */
 static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms,
                            bool make)
 {

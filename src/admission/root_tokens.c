@@ -1,9 +1,9 @@
 /* root_tokens.c - reads the file that --root-token-file names.  The file has one token on each
  * line, so that an operator can add a new token before removing the old one.
  *
- * Only the digests of the tokens stay in memory.  The file is checked for changes, at most once a
- * second, when a request presents a root token and while a watch that uses one is open.  So a
- * removed token stops working within a second, and an idle node never touches the file. */
+ * Only the digests of the tokens stay in memory.  The node checks the file for changes at most once
+ * a second, and only while a root token is in use by a request or an open watch.  So a removed
+ * token stops working within a second, and an idle node never touches the file. */
 #include "root_tokens.h"
 
 #include "credential.h"

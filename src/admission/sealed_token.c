@@ -1,16 +1,17 @@
 /* sealed_token.c - encrypts ("seals") a token, so that only the nodes that accept the token can
  * decrypt it.  A browser keeps the encrypted token in the cookie that authenticates its watches.
  *
- * The encryption key is derived from the token's digest, which those nodes already store.  So the
- * nodes need no further state and no shared secret.  The cookie works on every node and across
- * restarts, for exactly as long as the token does.
+ * The nodes already store a hash (digest) of each token, and the encryption key is derived from
+ * that digest.  So the nodes need no further state and no shared secret.  The cookie works on every
+ * node and across restarts, for exactly as long as the token does.
  *
- * For a user with a password, the stored digest is not secret: it can be computed from any of that
- * user's login tokens, even an expired one.  So the encryption key also depends on the password's
- * salt.
+ * A user with a password gets a new token at each login.  Anyone who has one of these tokens, even
+ * an expired one, can compute the user's stored digest.  So for these users, the encryption key
+ * also depends on the password's salt.
  *
  * Someone who steals the cookie lacks the key, and cannot decrypt the token.  Someone who steals a
- * backup has the key, but cannot forge a cookie, because the decrypted token is still verified.
+ * backup has the key, but cannot forge a cookie, because the node still verifies the token inside
+ * it.
  *
  * The layout of an encrypted token, with sizes in bytes, is:
  *
@@ -60,7 +61,8 @@ static bool run_cipher(enum direction direction, struct seal seal,
     require_memory(cipher != NULL);
     const unsigned char *nonce = head + ID_SIZE;
     bool good = EVP_CipherInit_ex(cipher, EVP_aes_256_gcm(), NULL, key, nonce, (int)direction) == 1;
-    /* The id stays unencrypted.  It is passed as additional data, so the tag protects it too. */
+    /* The token's id, at the start of `head`, stays unencrypted.  It is passed as additional
+     * authenticated data, so the GCM tag protects it too. */
     good = good && EVP_CipherUpdate(cipher, NULL, &size, head, ID_SIZE) == 1;
     good = good && EVP_CipherUpdate(cipher, out, &size, in.data, (int)in.size) == 1;
     if (direction == DECRYPT)

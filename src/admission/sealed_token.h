@@ -1,5 +1,6 @@
 /* sealed_token.h - encrypts ("seals") a token for use in a cookie, and decrypts it again.  The
- * encryption key is derived from the digest and the salt that the nodes store for the token. */
+ * encryption key is derived from two values that every node stores for the token: its digest and
+ * its salt. */
 #ifndef ADMISSION_SEALED_TOKEN_H
 #define ADMISSION_SEALED_TOKEN_H
 

@@ -1,5 +1,6 @@
-/* api.c - starts and stops the client APIs of a node.  It creates the HTTP workers, and shuts them
- * down in an order that keeps any call from waiting for a node that no longer exists. */
+/* api.c - starts and stops the client APIs of a node.  It creates the HTTP workers.  It also orders
+ * the steps of the shutdown so that no API call is left waiting for a node that has already been
+ * freed. */
 #include <holdfast/api.h>
 
 #include "client_budgets.h"

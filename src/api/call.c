@@ -1,10 +1,12 @@
 /* call.c - creates and frees a `struct call` for each client request, and passes its work to the
  * node and back.
  *
- * Handlers submit each op (a request to the node, op.h) through this file, and are called back from
- * it when the op is complete.  No other file in src/api submits ops.  If HTTP is served on the
- * node's own event loop, submission and completion are plain function calls.  A worker thread
- * instead posts the call to the node's thread, which posts it back when the op is complete. */
+ * A handler asks the node for something by submitting an *op* (op.h).  All ops in src/api are
+ * submitted through this file, which calls the handler back when the op is complete.
+ *
+ * If HTTP is served on the node's own event loop, submission and completion are plain function
+ * calls.  If it is served on a worker thread, that thread posts the call to the node's thread,
+ * which posts it back when the op is complete. */
 #include "call.h"
 
 #include "client_budgets.h"
@@ -192,9 +194,9 @@ static void copying_end(struct call *call, uint64_t now_ms)
 
 /* ---- Submitting an op to the node, and completing it */
 
-/* Tells admission control whether the node recognised the request's token.  If the token is valid,
- * the call then counts against the limits of the token's identity, instead of those of the client's
- * address. */
+/* Tells the rate limiter (admission.h) whether the node recognised the request's token.  If the
+ * token is valid, the call then counts against the limits of the token's identity, instead of the
+ * limits of the client's IP address. */
 static void record_token_validity(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -208,21 +210,23 @@ static void record_token_validity(struct call *call)
         admission_renew_login(admission, &call->op.credential, call_wall_ms(call));
 }
 
-/* Marks the call's token as confirmed if the node has just verified it against the latest state.
- * The call's later requests to the node then check only the identity, so a long stream continues
- * after its login token expires or the password changes.
+/* Marks the request's token as confirmed if the node has just verified it against the latest state.
+ * Later requests of the same API call then check only the identity that the token names.  This lets
+ * a long stream continue after its login token expires or the password changes.
  *
- * A request that read only the local state does not confirm the token, because a lagging node may
- * still have the old password.  A watch is an exception, because watches must be able to start
- * during an election.  A request that administers roles or tokens never confirms the token, or else
- * a client with an old password could undo the password change. */
+ * A request that read only this node's local state does not confirm the token, because a lagging
+ * node may still have the old password.  A watch does confirm it, because watches must be able to
+ * start during an election.
+ *
+ * A request that administers roles or tokens never confirms the token.  Otherwise a client with an
+ * old password could undo the password change. */
 static void confirm_token(struct op *op)
 {
     bool saw_latest = (op_is_read(op) || op_is_write(op)) &&
                       (op->read.consistency == CONSISTENCY_LINEARIZABLE ||
-                       /* A read that still has CONSISTENCY_AVAILABLE was linearizable.  If the node
-                        * falls back on its local state, it overwrites the field with a weaker
-                        * consistency. */
+                       /* CONSISTENCY_AVAILABLE means linearizable if possible.  If the node had
+                        * read only its local state, it would have changed this field to a weaker
+                        * level. */
                        op->read.consistency == CONSISTENCY_AVAILABLE);
     bool has_verified = op->err == OK && op->need.identity && (saw_latest || op->type == OP_WATCH);
     bool administers_auth = (op->need.areas & AREA_AUTH) != 0;
@@ -241,8 +245,8 @@ static void record_overload(const struct op *op)
 static void on_returned(struct call *call)
 {
     call->submitted = false;
-    /* If call_end was called while the node's result was on its way back to this thread, it could
-     * not free the call yet.  Free it now. */
+    /* The call was ended while the node's result was on its way back to this thread.  call_end
+     * could not free the call at that time, so call it again now. */
     if (call->abandoned) {
         call_end(call);
         return;
@@ -293,8 +297,8 @@ static void on_rate_exceeded(struct call *call)
 
 static void return_to_worker(struct call *call, void (*next)(struct call *))
 {
-    /* If the call ended while the node was still working on it, the worker may have been freed by
-     * now.  So free the call on this thread. */
+    /* If the call was abandoned while the node was still working on it, the call's HTTP worker may
+     * have been freed by now.  So free the call here, instead of passing it back to the worker. */
     if (call->abandoned) {
         call->submitted = false;
         call_end(call);
@@ -303,8 +307,9 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
     call_from_main(call, call->worker, next);
 }
 
-/* Submits each write that copies stored values and whose turn has come.  If the write's client is
- * over the rate limit, the write fails instead.
+/* Submits the writes in the list `api->copying.due` to the node.  These writes copy stored values,
+ * as a revert does, and have waited because a rate-limited client may run only one of them at a
+ * time.  A write fails instead if its client is over the rate limit.
  *
  * The node may complete a write inside node_submit, and the completion calls this function again.
  * `is_submitting` prevents that recursion. */
@@ -320,9 +325,9 @@ static void submit_due_copying(struct api *api)
         uint64_t wait_ms = admission_bytes_wait_ms(api->config.admission, call->client_key,
                                                    call->metered_bytes, now_ms);
         if (wait_ms == 0 && now_ms < call->op.deadline_ms && !api->detached) {
-            /* Replace the client's timeout with the maximum.  If the call timed out, the write
-             * could still be applied later, and the bytes that it copies would never be counted
-             * against the rate limit. */
+            /* Replace the client's timeout with the maximum.  The bytes that a write copies count
+             * against the rate limit only when its result arrives.  A write that timed out could
+             * still be applied, and would escape the limit. */
             call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
             node_submit(api->node, &call->op);
         } else {
@@ -377,8 +382,8 @@ struct op *call_prepare(struct call *call, enum op_type type)
     return op;
 }
 
-/* Submits call->op with the timeout and consistency in `parameters`, which need not be the
- * request's own. */
+/* Submits call->op to the node, with the timeout and consistency in `parameters`.  These may differ
+ * from the parameters that the client has sent. */
 static void submit_with(struct call *call, const struct parameters *parameters,
                         void (*finish)(struct call *))
 {

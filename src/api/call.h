@@ -101,9 +101,9 @@ struct call {
     struct parameters parameters;
     /* The key that a single-key REST request names.  Points into the HTTP request. */
     struct slice key;
-    /* The request's Idempotency-Key and Idempotency-Done headers, which point into the HTTP
-     * request.  call_write attaches them to the call's first write only, and then sets
-     * `idempotency_sent`. */
+    /* The request's Idempotency-Key and Idempotency-Done headers.  The values point into the HTTP
+     * request.  If the call makes several writes, call_write attaches the values only to the first,
+     * and then sets `idempotency_sent`. */
     struct idempotency idempotency;
     bool idempotency_sent;
     bool is_write; /* True once the call has submitted a command that may change the state. */
@@ -121,8 +121,9 @@ struct call {
     /* The command of the call's last write, kept for the audit log after `op` has been reused for
      * something else. */
     struct blob *earlier_command;
-    bool from_node; /* True if another node sent the request, to the raft port. */
-    /* True from the submission of `op` until its completion has reached the call's thread. */
+    bool from_node; /* True if the request came from another node, through the raft port. */
+    /* True from the moment `op` is submitted to the node until the call's thread learns that the
+     * node has finished `op`. */
     bool submitted;
     void (*finish)(struct call *call);
     /* Set if the HTTP call ended while the node was still working on `op`.  Freeing the call is
@@ -139,8 +140,8 @@ struct call {
     void *ctx_data; /* A second buffer for the handler's own use.  call_end passes it to free(). */
     /* Ends the call's streaming response when the server stops.  Set it with call_on_stop. */
     void (*stop)(struct call *);
-    /* If not NULL, this hook runs instead of `finish` when the node denies the client access.
-     * request_checks.c sets it. */
+    /* If not NULL, this hook runs instead of `finish` when the node fails the request with
+     * ERR_UNAUTHENTICATED or ERR_FORBIDDEN.  request_checks.c sets the hook. */
     void (*refused)(struct call *);
     /* If not NULL, this hook lets the handler clean up before a denial of access (401 or 403) is
      * sent. */
@@ -148,12 +149,14 @@ struct call {
     /* True if the request arrived on the plain port for health probes, which needs no
      * credential. */
     bool is_probe;
-    /* True if the node requires an identity and the client has none, but the route is served anyway
-     * (NEEDS_OPTIONAL). */
+    /* True if the node requires authentication and the client has no valid identity, but this route
+     * also serves anonymous clients (NEEDS_OPTIONAL). */
     bool is_anonymous;
     bool is_secure; /* True if the request arrived through TLS. */
-    /* Indexed by enum protection (TLS or authentication).  An element is true if the request lacks
-     * that protection, and is served only because of --optional. */
+    /* The flag --optional can let the node serve requests that lack a protection (TLS or
+     * authentication) which it would otherwise require.  This array is indexed by enum protection.
+     * An element is true if this request lacks that protection, and is served only because of
+     * --optional. */
     bool lacks[PROTECTIONS];
     /* True for a watch whose response is a stream of server-sent events, as a browser's EventSource
      * expects. */
@@ -167,14 +170,15 @@ struct call {
     bool has_client;
     /* How much this call holds of each resource that clients share (client_budgets.h). */
     uint64_t held[API_BUDGETS];
-    /* True if the call has been chosen to end, because other clients need the memory or the watch
-     * that it holds. */
+    /* True if the server has decided to end this call, because other clients need the memory or the
+     * watch slot that the call holds. */
     bool is_evicted;
     bool is_metered; /* True if the call's bytes count against its client's rate limit. */
     /* The size of the request's URL and body, as counted by the rate limit. */
     size_t metered_bytes;
-    /* If a client has a limit on bytes per second, its writes that copy stored values, such as
-     * reverts, run one at a time.  These fields queue such a write (call.c). */
+    /* Some writes, such as reverts, copy values that are already stored.  If a client has a limit
+     * on bytes per second, its writes of that kind run one at a time.  These fields queue such a
+     * write until it may run (call.c). */
     struct {
         bool is_metered;
         TAILQ_ENTRY(call) link;
@@ -202,10 +206,11 @@ struct call {
     /* True if the call has read data.  Unless the read was linearizable, the response
      * then has the header Holdfast-Consistency. */
     bool is_read;
-    /* True if the request's Accept header chose between JSON and the raw value.  The two forms
-     * then get different ETags. */
+    /* True if the request's Accept header decides whether the response is JSON or the raw value.
+     * The JSON response and the raw response then get different ETags. */
     bool is_negotiated;
-    /* If true, CORS headers allow the web page at `origin` to send and receive cookies. */
+    /* If true, the response's CORS headers allow the web page that made the request (`origin`) to
+     * send and receive cookies. */
     bool allows_cookie;
     const char *cookie; /* The value of Set-Cookie, or NULL. */
     bool nosniff;
@@ -253,8 +258,9 @@ void call_submit_linearizable(struct call *call, void (*finish)(struct call *));
 /* Submits call->op once more, and keeps its deadline and its `finish` callback. */
 void call_submit_again(struct call *call);
 
-/* Submits a request that takes no arguments, such as OP_STATUS, to the node in `call->op`.  The
- * functions below submit the types of request that do take arguments. */
+/* Sets up `call->op` as a request of `type`, and submits it to the node.  Use this function for
+ * types that take no arguments, such as OP_STATUS.  The functions below submit the types that take
+ * arguments. */
 void call_submit(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* Waits until this node has applied all committed writes, like a linearizable read.  If there is no
  * leader, succeeds with the local state instead, as a member of etcd does. */
@@ -302,8 +308,8 @@ bool path_strip_suffix(struct slice *rest, const char *suffix);
  * own, both functions call `next` directly. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
-/* Returns the status that the node recorded when it last completed call->op.  If there is none, or
- * call->op is in progress again, returns the result of worker_node_status. */
+/* Returns the node's status as of the last completion of call->op.  If no status was recorded then,
+ * or if call->op is in progress again, returns the worker's cached status (worker_node_status). */
 const struct node_status *call_node(struct call *call);
 /* Returns the worker's cached copy of the node's status, and starts a refresh of that cache.  On a
  * worker thread, the result can be slightly out of date. */
@@ -311,9 +317,9 @@ const struct node_status *worker_node_status(struct worker *worker);
 /* Returns true if the node authenticates clients, because it runs with --auth or because
  * authentication was enabled through etcd's API. */
 bool call_auth_is_enabled(const struct call *call);
-/* Returns true if a request without a credential has full access.  That is the case if
- * authentication is off, or if it comes only from --auth and the flag --optional makes it
- * optional. */
+/* Returns true if a request without a credential has full access.  That is so if authentication is
+ * off.  It is also so if the node runs with --auth and --optional=auth, unless authentication was
+ * enabled through etcd's API. */
 bool call_may_omit_credential(const struct call *call);
 /* Registers `stop` for a call whose response is a stream.  When the server shuts down, `stop` is
  * called once, and must end the stream now or soon.  Before the call ends, unregister the hook by

@@ -1,9 +1,9 @@
 /* client_budgets.c - sets the limits (budgets) on the resources that clients share, and counts how
  * much of each resource a call holds.  All HTTP workers use the same budgets.
  *
- * Once the node's queues are full, it refuses every request, whichever client filled them.  So the
- * budgets for reads, writes and watches are smaller than those queues.  A client that has used up a
- * budget then still leaves room in the queues for other clients. */
+ * If one client filled the node's request queues, the node would refuse the requests of all
+ * clients.  So the budgets for reads, writes and watches are smaller than those queues.  A client
+ * that has used up a budget still leaves room in the queues for other clients. */
 #include "client_budgets.h"
 
 #include <holdfast/admission.h>
@@ -76,7 +76,8 @@ bool call_hold(struct call *call, enum api_budget which, uint64_t amount)
 
 void call_release(struct call *call, enum api_budget which, uint64_t amount)
 {
-    /* A call that holds nothing may outlive the server, so do not touch call->worker. */
+    /* Return before touching `call->worker`.  A call that has nothing left to release may outlive
+     * the server and its workers. */
     if (amount == 0)
         return;
     call->held[which] -= amount;

@@ -7,9 +7,9 @@
 #include "call.h"
 #include "http_worker.h"
 
-/* How long a shared budget may stay exceeded before calls are ended to make room.  It is also the
- * pause before further calls are ended, and is long enough for the node to finish ending the
- * watches that were just cancelled. */
+/* If a budget that all clients share is exceeded, some calls are ended to make room after this
+ * delay.  The same delay separates the rounds of ending calls.  It is long enough for the node to
+ * release the watches that the previous round has cancelled. */
 enum { EVICTION_DELAY_MS = 250 };
 
 void budgets_init(struct api *api);
@@ -18,9 +18,9 @@ void budgets_init(struct api *api);
  * caller's identity once that is verified, and the caller's network address until then.  Any
  * amounts that the call already holds are moved to this client. */
 void call_set_client(struct call *call);
-/* Counts `amount` against the share that the call's client has of the budget `which`.  Returns
- * false if the client is now over its share; the caller must then refuse the request.  Even in that
- * case the amount stays counted, until call_release or the end of the call. */
+/* Adds `amount` to what the call's client is using of the budget `which`.  Returns false if the
+ * client now uses more than its share; the caller must then refuse the request.  Even in that case
+ * the amount stays counted, until call_release or the end of the call. */
 bool call_hold(struct call *call, enum api_budget which, uint64_t amount);
 void call_release(struct call *call, enum api_budget which, uint64_t amount);
 /* Counts `call->op` against the client's limit on pending reads, writes or watches, until

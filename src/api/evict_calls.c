@@ -1,11 +1,14 @@
 /* evict_calls.c - when clients exceed their shared budget, ends calls of the client that uses the
  * most, so that the others get their share.
  *
- * A client that holds little may take the budget for memory or for watches over its limit
- * (budget.h).  The client that holds the most must then give up the excess.  That client's calls
- * are spread over the workers, so each worker ends the same fraction of them.  For example, if the
- * excess is a tenth of what the client holds, each worker ends a tenth of that client's calls, the
- * newest first.  A timer repeats this until the budget is within its limit. */
+ * The budgets for memory and for watches are shared by all clients (budget.h).  A client that holds
+ * little is served even if that takes the total over the limit.  The client that holds the most
+ * must then give up the excess.
+ *
+ * That client's calls are spread over the worker threads, so each worker ends the same fraction of
+ * them, the newest first.  For example, if the excess is a tenth of what the client holds, each
+ * worker ends a tenth of the client's calls.  A timer repeats this until the budget is within its
+ * limit. */
 #include "evict_calls.h"
 
 #include "call.h"
@@ -22,9 +25,12 @@ static bool is_etcd_stream(const struct call *call)
     return call->rpc != NULL && call->stop != NULL;
 }
 
-/* Returns true if the call belongs to `client`, and ending it would free some of the budget
- * `which`.  For a stream of etcd's API, only memory is counted on the call itself, and the watches
- * are counted on its child calls.  Ending the stream frees the memory and the watches. */
+/* Returns true if the call belongs to `client`, and ending it would free some of the budget `which`
+ * (memory or watches).
+ *
+ * A stream of etcd's API is a special case.  Its watches are counted on its child calls, and only
+ * its memory is counted on the stream's own call.  Ending the stream frees both, so the stream
+ * qualifies for either budget if it holds any memory. */
 static bool can_free(const struct call *call, enum api_budget which, uint64_t client)
 {
     if (call->client_key != client || call->is_evicted)
@@ -34,8 +40,8 @@ static bool can_free(const struct call *call, enum api_budget which, uint64_t cl
     return call->held[which] > 0 && (call->op.type == OP_WATCH || op_is_read(&call->op));
 }
 
-/* Makes the call end soon.  The call is not freed yet, so the caller can go on iterating over its
- * list. */
+/* Makes the call end soon.  The call is not freed yet, so it is safe to use this function while
+ * iterating over a list of calls. */
 static void end_soon(struct call *call)
 {
     call->is_evicted = true;

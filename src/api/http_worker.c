@@ -32,8 +32,8 @@ enum {
     PROBE_TIMEOUT_MS = 400,
     EVICT_AFTER_MS = 1000,
     REFRESH_MS = 50,
-    /* A worker thread's loop has two libevent priorities.  Sockets and the tasks from other threads
-     * both use the lower one. */
+    /* The number of libevent priorities in a worker thread's loop.  Client sockets and the tasks
+     * from other threads share the less urgent priority. */
     PRIORITIES = 2,
 };
 
@@ -52,9 +52,9 @@ void api_handle(void *api, struct http_request *request)
     route_request(call);
 }
 
-/* Called by the HTTP server when the client of a waiting request has hung up, or when other clients
- * need its connection.  Returns true if the request is being cancelled.  A hang-up cancels a read,
- * but never a write. */
+/* The HTTP server calls this to cancel a waiting request, either because its client has hung up, or
+ * because the server wants to close the connection to make room for other clients.  Returns true if
+ * the request is being cancelled.  A hang-up cancels a read, but never a write. */
 static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_reason why)
 {
     struct call *call = http_request_user(request);
@@ -103,9 +103,9 @@ static struct http_config listen_config(const struct worker *worker)
         .write_timeout_ms = TCP_SILENCE_MS,
         .cancel = on_cancel,
         .error_headers = on_error_headers,
-        /* Client connections get the lowest event priority, so that on the node's event loop Raft
-         * messages are handled first.  On a worker thread, client connections share this priority
-         * with the tasks that deliver results. */
+        /* Client connections get the lowest event priority, so that the node's event loop handles
+         * Raft messages first.  A worker thread's event loop uses this same priority for the tasks
+         * that deliver the results of requests. */
         .priority = event_base_get_npriorities(worker->base) - 1,
     };
 }
@@ -162,9 +162,9 @@ enum err worker_listen_probes(struct worker *worker, char *message)
     http.address = worker->api->config.probes_listen;
     http.body_max = 1;
     http.connections_max = PROBES_MAX;
-    /* Anyone can open connections to this port and leave them idle, which would lock out the real
-     * probes.  So the timeouts are short: a real probe arrives in one piece and is answered at
-     * once. */
+    /* Anyone could fill this port's connection limit with idle connections, and so lock out health
+     * probes.  Short timeouts prevent that.  They do not hurt a real probe, whose request arrives
+     * in one piece and is answered at once. */
     http.evict_after_ms = PROBE_EVICT_AFTER_MS;
     http.headers_timeout_ms = http.idle_timeout_ms = PROBE_TIMEOUT_MS;
     return http_server_new(worker->base, &http, on_probe, reply_error_body, worker, &worker->probes,
@@ -225,7 +225,8 @@ void worker_join(struct worker *worker)
 {
     if (worker->running) {
         task_outbox_put(&worker->from_main, &worker->end);
-        /* The thread runs its tasks in order, so it delivers all earlier results before it ends. */
+        /* The worker thread runs its tasks in order, so it delivers all pending results before it
+         * reaches the `end` task. */
         task_outbox_flush(&worker->from_main);
         pthread_join(worker->thread, NULL);
         worker->running = false;
@@ -242,8 +243,9 @@ static void on_refresh(int fd, short what, void *worker)
 {
     (void)fd, (void)what;
     worker_node_status(worker);
-    /* Another thread may have exceeded a budget that all workers share.  The calls that must be
-     * ended to free that budget may belong to this worker, so check it here. */
+    /* All workers share the budgets for memory and for watches.  Another worker's request may have
+     * exceeded a budget, while the calls that must be ended to make room belong to this worker.  So
+     * each worker checks the budgets periodically. */
     budgets_check(worker);
 }
 
@@ -277,8 +279,8 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
     TAILQ_INIT(&worker->calls);
     TAILQ_INIT(&worker->streams);
     worker->ops = memory_new_array(PROGRAM_OPS_MAX, sizeof *worker->ops);
-    /* Fill the cached status.  No worker thread runs yet, so the node answers before this call
-     * returns. */
+    /* Fill the worker's cached copy of the node's status.  No worker thread is running yet, so the
+     * node supplies the status before this call returns. */
     worker_node_status(worker);
     if (base == NULL && !init_own_loop(worker))
         return false;

@@ -34,9 +34,9 @@ enum route_class { CLASS_READ, CLASS_WRITE, CLASS_LIST, CLASS_BATCH, CLASS_OTHER
 
 enum { ROUTES_MAX = 64, STATUS_SLOTS = 24 };
 
-/* A worker counts its responses by HTTP status, in one struct route_counts for each REST route.
- * Two more rows follow those of the routes: ROW_NONE for requests that match no route, and ROW_ETCD
- * for all of etcd's API. */
+/* A worker counts its responses by HTTP status, in an array with one struct route_counts for each
+ * REST route.  The array has two more rows after those of the routes: ROW_NONE for requests that
+ * match no route, and ROW_ETCD for all of etcd's API. */
 enum { ROW_NONE, ROW_ETCD, OTHER_ROWS };
 struct route_counts {
     uint64_t by_status[STATUS_SLOTS];
@@ -68,9 +68,8 @@ enum api_budget {
      * results. */
     BUDGET_MEMORY,
     BUDGET_WATCHES,
-    /* A request holds a share of BUDGET_READS, BUDGET_WRITES or BUDGET_LOGINS only until its
-     * deadline.  Room therefore appears by itself, and no request is ever evicted from these
-     * budgets. */
+    /* No request is ever evicted to make room in the next three budgets.  A request holds its share
+     * only until its deadline, so room frees up by itself. */
     BUDGET_READS,
     BUDGET_WRITES,
     BUDGET_LOGINS,
@@ -92,8 +91,8 @@ struct worker {
     TAILQ_HEAD(call_list, call) calls; /* The requests that await their response. */
     /* The requests with a streaming response, which must be ended at shutdown (call_on_stop). */
     struct call_list streams;
-    /* A timer that runs while clients together hold more memory or watches than allowed.  It ends
-     * requests of the client that holds the most (evict_calls.c). */
+    /* This timer runs while all clients together exceed the limit on memory or on watches.  When it
+     * fires, it ends requests of the client that uses the most (evict_calls.c). */
     struct event *eviction_timer;
     /* The highest revision that this worker has returned for a write in etcd's API.  A serializable
      * read waits until the node has applied this revision, so that a client sees its own writes. */
@@ -106,8 +105,8 @@ struct worker {
     bool running;
     struct task_inbox inbox;
     struct task_outbox to_main;
-    /* Collects the node's tasks for this worker's `inbox`.  Only the node's thread uses this
-     * outbox. */
+    /* Collects the tasks that the node's thread sends to this worker's `inbox`.  Only the node's
+     * thread uses this outbox. */
     struct task_outbox from_main;
     struct task stop, end;
     struct event *refresh; /* A timer that keeps the cached status in `node` up to date. */
@@ -126,8 +125,9 @@ struct worker {
     uint64_t errors[ERR_COUNT], rate_limited;
     unsigned slow_requests; /* The number of slow requests since the last log line about them. */
     uint64_t slow_logged_ms;
-    /* For each enum default_refusal, the earliest time at which the warning about such refused
-     * requests may be logged again. */
+    /* Some kinds of request are refused by default for security (enum default_refusal), and the
+     * node logs a warning when it refuses one.  For each kind, this is the earliest time at which
+     * the warning may be logged again. */
     uint64_t refusal_due_ms[DEFAULT_REFUSALS];
 };
 
@@ -150,9 +150,11 @@ struct api {
     /* The queue of writes that copy stored values, such as reverts (call.c).  If a limit on bytes
      * per second is set, each client may run only one of these writes at a time. */
     struct {
-        /* All queued writes, in order of arrival.  Only each client's first write may run. */
+        /* All queued writes, in order of arrival.  A write may run only if no earlier write of the
+         * same client is in this list. */
         struct call_list calls;
-        /* The writes whose turn has come but which are not submitted yet, as a linked list. */
+        /* A linked list of the queued writes that may now run, but have not been submitted to the
+         * node yet. */
         struct call *due;
         bool is_submitting;
     } copying;
@@ -186,8 +188,9 @@ bool worker_start(struct worker *worker);
 /* Makes the worker refuse new requests, and end its idle connections and streams.  Call only on the
  * node's thread. */
 void worker_stop(struct worker *worker);
-/* Lets the worker's thread answer the requests that the node has completed, and then waits for the
- * thread to exit.  From then on, the worker's remaining calls belong to the calling thread. */
+/* Lets the worker's thread answer the requests that the node has completed, and then waits for that
+ * thread to exit.  From then on, the thread that called this function owns the worker's remaining
+ * requests. */
 void worker_join(struct worker *worker);
 /* Fails the worker's open requests with ERR_SHUTTING_DOWN, closes its connections and frees its
  * resources. */

@@ -24,8 +24,10 @@ static struct slice header(const struct call *call, const char *name)
 }
 
 /* Returns a checksum of everything that decides what the request does.  Parameters that a retry may
- * change, such as the timeout, are left out.  The upper 16 bits depend only on the route, so even a
- * crafted collision cannot hand one route's stored result to another route's handler. */
+ * change, such as the timeout, are left out.
+ *
+ * The upper 16 bits depend only on the route.  So even an attacker cannot make requests to two
+ * different routes collide, which would hand a stored result to the wrong handler. */
 static uint64_t fingerprint(const struct call *call)
 {
     const uint64_t ignored = PARAMS_FORWARDED | PARAM_IDEMPOTENCY | PARAM_WAIT;

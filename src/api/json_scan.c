@@ -22,8 +22,8 @@
 /* ---- Single tokens */
 
 /* Advances within a string to the next quote, backslash or control character, or to the end of the
- * input.  Returns the skipped bytes from the first non-ASCII byte on, because only those need a
- * check for valid UTF-8. */
+ * input.  Returns the part of the skipped bytes that must be checked for valid UTF-8.  That part
+ * begins at the first non-ASCII byte. */
 static inline struct slice skip_unescaped(struct json_scan *s)
 {
     const unsigned char *first = s->at + json_plain_prefix(s->at, (size_t)(s->end - s->at));

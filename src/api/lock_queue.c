@@ -1,8 +1,10 @@
-/* lock_queue.c - the steps of a client that waits for a lock (lock_queue.h has the idea).
+/* lock_queue.c - implements how a client waits for a lock.  lock_queue.h explains the design.
  *
- * The waiter writes its key, and lists the lock's keys to find its predecessor, the key directly
- * ahead of its own.  It watches that key, and lists the keys again when the key changes.  The watch
- * starts right after the revision of the list, so no change is missed.  The watch also times out
+ * Each waiter writes a key of its own, and the lock's keys form a queue.  The waiter lists these
+ * keys to find its predecessor, the key directly ahead of its own.  It watches the predecessor, and
+ * lists the keys again when the predecessor changes.
+ *
+ * The watch starts right after the revision of the list, so no change is missed.  It times out
  * regularly, so that the waiter can renew its lease and check its deadline. */
 #include "lock_queue.h"
 
@@ -20,14 +22,16 @@
 
 enum {
     RENEWALS_PER_TTL = 3,
-    /* If a key in the lock's queue was detached from its lease, the end of the lease does not
-     * delete the key, and no watch fires.  So the next waiter in the queue polls: it lists the
-     * queue at this interval. */
+    /* A client that waits for a lock watches the key of the client ahead of it in the queue.  If
+     * that key was detached from its lease, the end of the lease does not delete the key, so the
+     * watch does not fire.  In that case the waiting client polls: it lists the queue at this
+     * interval. */
     UNBOUND_POLL_MS = 1000,
     /* The timeout of a write that removes an abandoned key or lease.  No client waits for that
      * write, so the timeout can be long enough to outlast an election. */
     CLEANUP_MS = 60 * 1000,
-    /* Replaces CLEANUP_MS during shutdown, because the shutdown has to wait for the write. */
+    /* The timeout of the same cleanup write while the node shuts down.  It is much shorter than
+     * CLEANUP_MS, because the shutdown has to wait for the write. */
     STOPPING_CLEANUP_MS = 1000,
 };
 
@@ -60,9 +64,9 @@ struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease)
     return slice_of(waiter->name.data, waiter->name.size + lock_key_suffix(lease, waiter->suffix));
 }
 
-/* Call this whenever the node has completed call->op.  Returns true if that operation failed or the
- * client's request was cancelled.  In that case, this function has ended the wait for the lock by
- * calling the waiter's `done`.  ERR_COMPACTED is not a failure here, because the waiter just lists
+/* Checks whether the wait for the lock must end.  Call this whenever the node has completed
+ * `call->op`.  If that operation failed or the client's request was cancelled, calls `waiter->done`
+ * and returns true.  ERR_COMPACTED does not count as a failure, because the waiter can simply read
  * the lock's queue again. */
 static bool is_interrupted(struct call *call)
 {
@@ -70,7 +74,8 @@ static bool is_interrupted(struct call *call)
     bool is_cancelled = call->op.cancelled || call->hung_up;
     if (!is_cancelled && (call->op.err == OK || call->op.err == ERR_COMPACTED))
         return false;
-    /* Reset the flag, or the node would also cancel the writes with which `done` cleans up. */
+    /* Reset the flag.  The callback waiter->done reuses `op` for its cleanup writes, and the node
+     * would otherwise cancel those writes too. */
     call->op.cancelled = false;
     waiter->done(call, is_cancelled ? LOCK_CANCELLED : LOCK_FAILED);
     return true;
@@ -78,10 +83,12 @@ static bool is_interrupted(struct call *call)
 
 /* ---- Reading the queue */
 
-/* Returns true if a listed key belongs to a client that holds or waits for this lock.  Such keys
- * have the form NAME/LEASE, and the listing returns only keys that end in the id of an existing
- * lease.  This function also rejects the keys of nested locks (NAME/x/LEASE), and ordinary keys
- * that happen to end in a short lease id, such as "users/1". */
+/* Returns true if a listed key belongs to a client that holds or waits for this lock.  A lock's
+ * keys have the form NAME/LEASE.  The listing has already left out keys that do not end in the id
+ * of an existing lease.
+ *
+ * That leaves two kinds of keys to reject here: the keys of nested locks (NAME/x/LEASE), and
+ * ordinary keys that happen to end in a short lease id, such as "users/1". */
 static bool is_candidate(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
@@ -140,8 +147,8 @@ static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relat
 }
 
 /* Encodes a transaction that applies `op` only if the waiter is certainly still waiting, and so
- * cannot hold the lock.  The transaction checks that the key just ahead of the waiter (its
- * predecessor) is still in the queue, with an unchanged position and lease. */
+ * cannot hold the lock.  That is certain if the key just ahead of the waiter in the queue (its
+ * predecessor) still exists, with the same create revision and lease. */
 static struct blob *encode_if_waiting(const struct lock_waiter *waiter, struct kv_op op)
 {
     struct slice key = slice_of(waiter->predecessor->data, waiter->predecessor->size - 1);
@@ -187,16 +194,18 @@ void lock_queue_abandon(struct call *call)
         guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
     is_first.scope = SCOPE_PREFIX;
     const struct kv_op unless_first[] = { is_first, dequeue };
-    /* If this call created the key, simply delete it.  The delete's condition fails if a retry has
-     * written the key since. */
+    /* If this call created the waiter's key, simply delete the key.  The delete is conditional, so
+     * it has no effect if a retry of the lock request has rewritten the key since. */
     if (waiter->written_revision == waiter->position)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
     else if (waiter->counts_all_keys)
         lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
-    /* Remove the waiter's key only if its predecessor is still ahead in the queue.  A transaction
-     * cannot check that if the predecessor's key is detached from its lease (`polls`), because the
-     * key may then outlive the predecessor's hold on the lock.  In that case the waiter's key stays
-     * until the waiter's lease expires. */
+    /* A retry of this request may already hold the lock through the same key.  So delete the
+     * waiter's key only if the key just ahead of it (its predecessor) is still in the queue.
+     *
+     * That test does not work if `polls` is set.  The predecessor's key is then no longer bound to
+     * its lease, and may still exist after its owner has lost the lock.  In that case, leave the
+     * waiter's key until the waiter's lease expires. */
     else if (waiter->predecessor != NULL && !waiter->polls)
         lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
 }
@@ -306,14 +315,14 @@ static void on_entered(struct call *call)
 }
 
 /* Adds the waiter to the lock's queue, by writing a key that is named after the waiter's lease.
- * That key may exist already.
+ * That key may exist already:
  *
- * In the REST API the node chooses the lease id, so an existing key comes from an earlier attempt
+ * In the REST API, the node chooses the lease id.  So an existing key comes from an earlier attempt
  * of the same request.  The key is overwritten, and keeps its place in the queue.
  *
- * An etcd client chooses its own lease id, so an existing key that is not attached to the lease may
- * be older than the lease.  In that case the two guards skip the write, and the wait ends with
- * LOCK_REMOVED. */
+ * In etcd's API, the client chooses the lease id.  So an unrelated, older key may have the same
+ * name.  If the existing key is not attached to the waiter's lease, the two guards (conditions)
+ * below skip the write, and the wait ends with LOCK_REMOVED. */
 void lock_queue_enter(struct call *call, struct slice value)
 {
     struct lock_waiter *waiter = call->ctx;

@@ -1,8 +1,9 @@
 /* lock_queue.h - waiting for a lock, for REST's /locks and for etcd's Lock and Election services.
  *
- * Each candidate for the lock `jobs` writes the key jobs/LEASE, named after its lease (lock_key.h).
- * The key's create revision is its position in the queue, and the oldest key holds the lock.  A
- * waiter watches only its predecessor, so a release wakes only one waiter:
+ * A client that wants the lock `jobs` is called a candidate.  It writes the key jobs/LEASE, where
+ * LEASE is the id of its lease (lock_key.h).  These keys form a queue, ordered by create revision,
+ * and the oldest key holds the lock.  Each waiter watches only the key directly ahead of its own,
+ * so a release wakes only one waiter:
  *
  *   key      create revision
  *   jobs/c   7                 holds the lock
@@ -12,17 +13,19 @@
  * If `a` gives up or its lease expires, `b` wakes up, reads the queue again, and watches jobs/c.
  * When jobs/c is deleted, `b` holds the lock.
  *
- * Waiters that use etcd's API also wait for any other key under jobs/, such as data or a candidate
- * for the lock jobs/x.  REST waiters ignore those keys.  Both kinds of waiter wait for all
- * candidates for `jobs`, so they exclude each other.
+ * There may be unrelated keys under jobs/, such as data or the candidates for a lock named jobs/x.
+ * Waiters that use etcd's API wait for those keys too, while REST waiters ignore them.  Both kinds
+ * of waiter wait for every earlier candidate for `jobs`, so the lock works across the two APIs.
  *
- * A plain put can detach jobs/c from the lease c while client `c` still believes that it holds the
- * lock.  So REST waiters treat jobs/c as a candidate for as long as the lease c exists, even if the
- * key is no longer attached to that lease.
+ * A plain put to jobs/c can detach that key from the lease c.  Client `c` does not notice, and
+ * still believes that it holds the lock.  So REST waiters count jobs/c as a candidate for as long
+ * as the lease c exists, even if the key is detached.
  *
- * All attempts of a retried request share one key, and any attempt may have told the client that it
- * holds the lock.  So an attempt that gives up deletes the key only if the key still has a
- * predecessor, or if no other attempt has written the key. */
+ * A client may retry its lock request, and all attempts then share one key.  When one attempt gives
+ * up, another attempt may already have told the client that it holds the lock.  Deleting the key
+ * would then release the lock without the client's knowledge.  So an attempt that gives up deletes
+ * the key only if no other attempt has written it, or if another key is still ahead of it in the
+ * queue. */
 #ifndef API_LOCK_QUEUE_H
 #define API_LOCK_QUEUE_H
 
@@ -38,15 +41,17 @@ enum lock_wait_result {
     /* The waiter's key is gone, because the wait timed out, the lease ended or a client deleted the
      * key. */
     LOCK_REMOVED,
-    /* The client has hung up (call->hung_up), or other clients need its connection. */
+    /* The client has hung up (`call->hung_up`), or the server is at its connection limit and has
+     * cancelled the request to make room for other clients. */
     LOCK_CANCELLED,
     LOCK_FAILED, /* A request to the node failed, with the error in call->op.err. */
 };
 
 struct lock_waiter {
     /* ---- Fields that the handler sets before it calls lock_queue_enter */
-    /* If true, every key under the lock's prefix counts as part of the queue, as etcd's clients
-     * expect.  Otherwise only the keys that clients wrote to request this lock count. */
+    /* If true, every key under the lock's prefix counts as a place in the lock's queue, as etcd's
+     * clients expect.  If false, a key counts only if a client wrote it in order to request this
+     * lock. */
     bool counts_all_keys;
     uint64_t lease;
     /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
@@ -54,7 +59,8 @@ struct lock_waiter {
     uint64_t ttl_ms;
     /* When the waiter gives up and leaves the queue.  Ignored if `ttl_ms` is 0. */
     uint64_t deadline_ms;
-    /* How long the request may still take after `deadline_ms`.  Ignored if `ttl_ms` is 0. */
+    /* The extra time after `deadline_ms` that a renewal of the lease may take before the request
+     * times out.  Ignored if `ttl_ms` is 0. */
     uint32_t timeout_ms;
     void (*done)(struct call *call, enum lock_wait_result result);
     /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
@@ -64,12 +70,12 @@ struct lock_waiter {
     /* The lock's name, the prefix of its waiters' keys, and this waiter's key: for example "jobs",
      * "jobs/" and "jobs/a".  All three share one buffer, which has a NUL after `key`. */
     struct slice name, prefix, key;
-    /* The create revision of `key`, which a retry does not change.  0 until the waiter is in the
-     * queue. */
+    /* The waiter's place in the lock's queue, which is the create revision of `key`.  A retry of
+     * the request keeps that place.  0 until the waiter is in the queue. */
     uint64_t position;
     uint64_t written_revision; /* The revision at which this call wrote `key`. */
-    /* Watches the key just ahead of this waiter in the lock's queue.  The handler may reuse the
-     * cursor once `done` has been called. */
+    /* The watch on the key just ahead of this waiter in the lock's queue.  The request's handler
+     * may reuse this field once the waiter's `done` callback has run. */
     struct watch_cursor watch;
 
     /* ---- Fields that only lock_queue.c uses */
@@ -79,12 +85,16 @@ struct lock_waiter {
     /* `found_own` is true if the latest listing of the lock's queue contained the waiter's own key.
      * `found_predecessor` is true if it contained a key ahead of the waiter's. */
     bool found_own, found_predecessor;
-    bool needs_scan; /* True if the predecessor may have changed since the latest listing. */
-    /* True if the key just ahead of this waiter (its predecessor) is no longer bound to its
-     * original lease.  The end of that lease would then not delete the key or fire the watch, so
-     * the waiter must poll. */
+    /* True if the key just ahead of the waiter's in the lock's queue may have changed since the
+     * queue was last listed. */
+    bool needs_scan;
+    /* A waiter normally watches the key just ahead of it in the queue, which is deleted when its
+     * lease ends.  `polls` is true if that key is no longer bound to its original lease.  The end
+     * of the lease would then neither delete the key nor fire the watch, so the waiter must
+     * poll. */
     bool polls;
-    /* The predecessor's key followed by a NUL byte, or NULL if no predecessor is known. */
+    /* The key of the waiter just ahead in the lock's queue, followed by a NUL byte.  NULL if no
+     * such waiter is known. */
     struct blob *predecessor;
     uint64_t predecessor_position, predecessor_lease;
 };
@@ -92,23 +102,24 @@ struct lock_waiter {
 /* Allocates the handler's state as call->ctx, and returns it.  The state is a zeroed struct of
  * `size` bytes whose first member is a struct lock_waiter.  The lock's `name` is copied. */
 void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name);
-/* Returns the key NAME/LEASE with which the owner of `lease` queues for the lock.  The result
- * shares its buffer with waiter->key, so this call overwrites that key. */
+/* Returns the key that represents a client in the lock's queue: the lock's name, a slash, and the
+ * id of the client's `lease`.  The result shares its buffer with waiter->key, so this call
+ * overwrites that key. */
 struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease);
 /* Lists the lock's queue at one revision, and calls `visit` for each key, without its value.  Then
  * calls `finish`, which must check call->op.err. */
 void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, const struct kv_item *),
                      void (*finish)(struct call *));
-/* Writes the waiter's key with `value`, and waits until no key is ahead of it.  Calls the waiter's
- * `done` exactly once, however the wait ends. */
+/* Joins the lock's queue by writing the waiter's key with `value`, and waits until that key is
+ * first in the queue.  Calls the waiter's `done` exactly once, however the wait ends. */
 void lock_queue_enter(struct call *call, struct slice value);
-/* Removes the key that belongs to `lease` from the lock's queue.  If that key does not exist, the
- * write's result has its flag `otherwise` set when `finish` runs. */
+/* Removes the key that belongs to `lease` from the lock's queue, and then calls `finish`.  If that
+ * key did not exist, the flag `otherwise` is set in the write's result. */
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));
 
-/* Removes a waiter from the lock's queue when its call is ending, by deleting its key in the
- * background.  All retries of a request share one key, so the key is kept if another attempt may
- * already hold the lock. */
+/* Call when a request that waits for a lock is ending without the lock.  Removes the waiter from
+ * the lock's queue, by deleting its key in the background.  All retries of a request share one key,
+ * so the key is kept if another of those retries may already hold the lock. */
 void lock_queue_abandon(struct call *call);
 /* Submits a write that cleans up after a call, such as ending its lease, and does not wait for the
  * result.  The write is accepted even while the node stops.  Takes over the caller's reference to

@@ -281,9 +281,9 @@ static bool check_combination(struct parameters *o, struct problem *problem)
                            "parameters \"ttl\" and \"lease\" cannot be combined");
     if ((o->given & PARAMS_PAST) == PARAMS_PAST)
         return problem_invalid(problem, "parameters \"at\" and \"revision\" cannot be combined");
-    /* A stale read may reach a node that lags.  That node must not reject a recent revision as
-     * lying in the future.  So treat ?at=REVISION like ?revision=, which waits until the node has
-     * the revision. */
+    /* A read with stale consistency may reach a node that has not applied the requested revision
+     * yet.  With ?at=REVISION, that node would reject the revision as lying in the future.  So
+     * treat the parameter like ?revision=, which makes the node wait for the revision. */
     if (o->at.kind == WHEN_REVISION && o->consistency == CONSISTENCY_STALE)
         o->revision = o->at.value;
     if (o->count_only && (o->given & PARAM_CURSOR))

@@ -78,7 +78,7 @@ struct parameters {
     uint64_t min_revision;
     uint64_t if_revision;
     uint64_t ttl_ms, lease; /* Each is 0 if the request does not give it. */
-    /* These point into the HTTP request, and are valid only until the response begins. */
+    /* These slices point into the HTTP request, and are valid only until the response begins. */
     struct slice key, prefix, start, end, cursor;
     /* These point into the HTTP request, like `key`.  Each is empty if the request does not give
      * it. */
@@ -106,9 +106,9 @@ bool parameters_parse(const struct http_request *request, uint64_t accepted,
  * a lease. */
 bool parameters_read_ttl(struct slice text, uint64_t *ms);
 
-/* An ETag is a revision in double quotes, such as "58".  If the Accept header has chosen the raw
- * value instead of JSON, the ETag ends with this suffix, so that the two forms have different
- * ETags. */
+/* An ETag is a revision in double quotes, such as "58".  A client can ask for the raw value instead
+ * of JSON, with the Accept header.  The two forms need different ETags, so the raw form's ETag ends
+ * with this suffix, as in "58-raw". */
 #define ETAG_RAW_END "-raw\""
 
 /* Sets the condition of the write `op` from If-Match, If-None-Match and ?if_revision=.  Returns

@@ -136,9 +136,11 @@ const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX])
 
 /* Adds the headers that control caches, cookies and cross-origin access (CORS).
  *
- * No cache may store a response, for four reasons.  The response depends on the client's
- * credential.  A key's time to live runs out without changing its ETag.  A rebuilt cluster issues
- * the same ETags again.  And browsers would keep a 410 for ever. */
+ * No cache may store a response, for four reasons:
+ *   - The response depends on the client's credential.
+ *   - A key's remaining time to live changes while its ETag stays the same.
+ *   - A rebuilt cluster issues the same ETags again.
+ *   - Browsers would cache a response with status 410 (Gone) for ever. */
 static void add_browser_headers(const struct call *call, int status, struct reply_headers *h)
 {
     if (http_request_method(call->http) & (HTTP_GET | HTTP_HEAD))
@@ -152,9 +154,9 @@ static void add_browser_headers(const struct call *call, int status, struct repl
     add_header(h, "Access-Control-Expose-Headers", "*");
     if (call->allows_cookie)
         add_header(h, "Access-Control-Allow-Credentials", "true");
-    /* A 204 answers a CORS preflight.  Browsers do not let the wildcard "*" cover Authorization,
-     * and ignore the wildcard altogether in a request with cookies.  So list the headers and the
-     * method that those requests need. */
+    /* Status 204 is the answer to a CORS preflight request.  The wildcard "*" is not enough here:
+     * browsers never let it cover the Authorization header, and ignore it altogether for a request
+     * with cookies.  So also name the headers and the method that such requests need. */
     if (status == 204) {
         add_header(h, "Access-Control-Allow-Methods", call->allows_cookie ? "DELETE" : "*");
         add_header(h, "Access-Control-Allow-Headers", "*, Authorization, Last-Event-ID");
@@ -228,8 +230,8 @@ void call_record_response(struct call *call, int status, uint64_t size)
 static void make_headers(struct call *call, int status, struct reply_headers *headers)
 {
     headers->n = 0;
-    /* Error responses of etcd's API (call->dialect) omit the common headers, so that they reveal
-     * nothing about the cluster. */
+    /* A request to the etcd-compatible API has `call->dialect` set.  Error responses to such a
+     * request omit the common headers, which would reveal information about the cluster. */
     if (call->dialect == NULL || status == 200)
         reply_common_headers(call->worker, call->is_secure, call_node(call), headers);
     add_call_headers(call, status, headers);
@@ -574,8 +576,8 @@ static void fail_result(struct call *call)
 }
 
 /* For a write that failed with ERR_NO_SPACE, returns true if the cause was --quota and not a full
- * disk.  A write that the quota refused has a result from the state machine, and a write that a
- * full disk refused has none. */
+ * disk.  The state machine enforces the quota, so a write over the quota has a result.  A write
+ * that fails because of a full disk has no result. */
 static bool exceeds_quota(const struct op *op)
 {
     return op_write_result(op) != NULL;
@@ -614,7 +616,8 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
     else if (status->role == RAFT_LEADER && status->shortage != SHORTAGE_BLOCKS)
         problem_set(problem, ERR_NO_SPACE, shortage_advice(status->shortage),
                     "the storage is full: on this node, %s", shortage_cause(status->shortage));
-    /* The default hint says that deletes still work, which would be wrong for a refused delete. */
+    /* The default error hint (in the last branch) says that deletes still work.  That would be
+     * wrong here, because the refused write is itself a delete. */
     else if (only_deletes(call))
         problem_set(problem, ERR_NO_SPACE,
                     "free disk space, or start the members that are down; to see which nodes lack "
@@ -679,9 +682,9 @@ void call_fail_op(struct call *call)
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);
     }
-    /* ERR_IDEMPOTENCY_FULL has two causes.  In op->err, it means that the storage had no space to
-     * keep the response for retries.  fail_result reports the other cause, which is too many
-     * idempotency keys. */
+    /* When ERR_IDEMPOTENCY_FULL is in `op->err`, as here, it means that the storage had no space to
+     * keep the response for retries.  The same code can also mean that there are too many
+     * idempotency keys, but fail_result reports that case. */
     if (op->err == ERR_IDEMPOTENCY_FULL)
         problem_set(&problem, op->err,
                     "send the request without its Idempotency-Key, unless an earlier copy may "
@@ -699,16 +702,16 @@ void call_fail_op(struct call *call)
                     "use the root token; if there is none, restart this node with "
                     "--root-token-file=FILE",
                     "this node has no leader, and may be too far behind to verify this identity");
-    /* A request also fails with ERR_NO_LEADER if this node has a fault, such as a damaged state.
-     * Name the fault in the error.  Unlike an election, a fault may need an operator, and it also
-     * blocks stale reads. */
+    /* ERR_NO_LEADER can also mean that this node has a fault, such as a damaged state.  In that
+     * case, name the fault in the error, so that the client does not assume an ordinary election.
+     * A fault may need an operator, and it blocks even stale reads. */
     if (op->err == ERR_NO_LEADER && fault != NULL && fault->refusal == op->err)
         problem_set(&problem, op->err,
                     "ask another node; holdfast doctor and this node's log say what to do", "%s",
                     fault->why);
-    /* A write can also end with ERR_TIMEOUT before its timeout, if the leader changes.  We tell the
-     * two cases apart by the time waited, with a margin because the clocks are rounded to
-     * milliseconds. */
+    /* A write ends with ERR_TIMEOUT either when its timeout has passed, or earlier if the leader
+     * changes.  The time waited shows which of the two has happened.  Allow a margin, because the
+     * clocks are rounded to milliseconds. */
     enum { CLOCK_ROUNDING_MS = 2 };
     uint64_t waited_ms = (call_now_us(call) - call->started_us) / 1000;
     bool ended_early = waited_ms + CLOCK_ROUNDING_MS < call->parameters.timeout_ms;

@@ -93,8 +93,8 @@ void call_fail_op(struct call *call);
 void call_explain_no_space(const struct call *call, struct problem *problem);
 /* If call->op has failed, sends its error, which ends the call, and returns true. */
 bool call_op_failed(struct call *call);
-/* Writes `problem` as a JSON error object, for the end of a stream whose status 200 has already
- * been sent. */
+/* Writes `problem` as a JSON error object.  Use it to report an error at the end of a streaming
+ * response, when the status 200 has already been sent. */
 void call_write_problem(struct json *out, const struct problem *problem, uint64_t oldest_revision);
 /* Answers a call that is still open at shutdown with ERR_SHUTTING_DOWN, and ends it. */
 void call_abandon(struct call *call);
@@ -108,7 +108,8 @@ void reply_write_time(struct json *out, const char *name, uint64_t time_ms);
  * malformed request. */
 http_error_body_fn reply_error_body;
 
-/* Returns the route label that metrics show for worker->counts[row]. */
+/* A worker counts its responses per route, in the array worker->counts.  Returns the name under
+ * which the metrics show entry `row` of that array: the route's label, "etcd" or "none". */
 const char *reply_row_name(const struct api *api, size_t row);
 /* The HTTP statuses that the metrics count separately.  The last slot counts all other statuses. */
 extern const int reply_statuses[STATUS_SLOTS];

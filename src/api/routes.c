@@ -58,8 +58,8 @@ enum { READ_METHODS = HTTP_GET | HTTP_HEAD };
     }
 
 static const struct route table[] = {
-    /* The routes for keys.  find_route searches the table in order, so the most frequent come
-     * first. */
+    /* The routes for keys.  They come first because they are used most often, and find_route
+     * searches the table in order. */
     ROUTE(READ_METHODS, "/kv/", true, "GET /kv/{key}", READ, PARAMS_READ | PARAM_RAW | PARAMS_PAST,
           kv_get, KEYS),
     ROUTE(HTTP_PUT, "/kv/", true, "PUT /kv/{key}", WRITE,
@@ -279,11 +279,11 @@ static const struct route *find_route(struct http_request *request, bool from_no
     return NULL;
 }
 
-/* Returns true if the check of the Host header, which stops hostile web pages, may be skipped when
- * this request has no Origin header.  There are three such cases:
- *   - etcd's methods use POST, to which browsers always add Origin.
- *   - The monitoring routes show no stored data, so they may be reached under any host name.
- *   - The request requires a token, which a hostile page cannot supply. */
+/* The Host header is normally checked, to block requests from hostile web pages.  Returns true if
+ * that check may be skipped when this request has no Origin header.  There are three such cases:
+ *   - It calls an etcd method.  Those use POST, to which browsers always add Origin.
+ *   - It asks for a monitoring route, which shows no stored data.
+ *   - It requires a token, which a hostile page cannot supply. */
 static bool is_safe_without_origin(const struct call *call)
 {
     const struct route *route = call->route;
@@ -292,8 +292,9 @@ static bool is_safe_without_origin(const struct call *call)
                           route->handle == health_get || route->handle == metrics_get);
     if (call->rpc != NULL || is_monitoring)
         return true;
-    /* A required token stops a hostile web page, because the page cannot supply it.  A client
-     * certificate does not, because the browser sends the certificate automatically. */
+    /* The request is safe if it must carry a token, because a hostile web page does not know the
+     * token.  A client certificate gives no such protection, because the browser sends it
+     * automatically. */
     return !call->is_probe && !call_may_omit_credential(call) &&
            http_request_certificate(call->http) == NULL;
 }

@@ -10,12 +10,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* Anonymous clients are guaranteed 1/8 of the limit.  The overdraft, which is a reserve beyond the
- * limit for small clients, is 1/3 of the limit. */
+/* Anonymous clients are guaranteed 1/8 of the limit.  Clients that hold little may together exceed
+ * the limit by 1/3 of it.  This extra allowance is called the overdraft. */
 enum { ANONYMOUS_PART = 8, OVERDRAFT_PART = 3 };
 
-/* The overdraft is a reserve beyond the limit.  A client that uses it must leave some of it free
- * for smaller clients: 1/4 of the amount that the client already holds. */
+/* The overdraft is an extra allowance beyond the limit.  A client may use it only if enough of it
+ * stays free for smaller clients: at least 1/4 of the amount that the requesting client already
+ * holds. */
 enum { LEFT_FOR_OTHERS_PART = 4 };
 
 struct budget_holder {
@@ -57,8 +58,9 @@ static struct budget_pool *pool_of(struct budget *budget, uint64_t client)
     return client & CLIENT_IDENTITY ? &budget->identities : &budget->anonymous;
 }
 
-/* Returns the limit of one pool.  Authenticated clients may use the whole budget.  Anonymous
- * clients get what the authenticated ones leave, but at least 1/ANONYMOUS_PART of the budget. */
+/* Returns the limit of `pool`, which is either the authenticated or the anonymous clients.
+ * Authenticated clients may use the whole budget.  Anonymous clients get what the authenticated
+ * ones leave, but at least 1/ANONYMOUS_PART of the budget. */
 static uint64_t limit_of(const struct budget *budget, const struct budget_pool *pool)
 {
     uint64_t taken = pool == &budget->anonymous ? MIN(budget->identities.used, budget->limit) : 0;
@@ -79,13 +81,13 @@ static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held
     if (held + amount > most / 2)
         return false;
     pool->contested = true;
-    /* The largest holder alone may exceed the limit, because budget_add accepts any amount.  Do not
-     * count that excess, or it would use up the margin above the limit that is meant for smaller
-     * clients. */
+    /* The client that holds the most may exceed the limit all by itself, because budget_add accepts
+     * any amount.  Leave that client's excess out of `used`.  Otherwise it would use up the
+     * allowance above the limit, which is meant for smaller clients. */
     uint64_t used = pool->used - (most > limit ? most - limit : 0);
-    /* The overdraft is the allowance above the limit.  A client must leave part of it unused, in
-     * proportion to what the client holds, so that there is always room for clients that hold
-     * less. */
+    /* The pool may exceed `limit` by a margin of limit / OVERDRAFT_PART.  A client must leave part
+     * of that margin unused, in proportion to what the client already holds.  So there is always
+     * room for clients that hold less. */
     uint64_t left_for_others = held / LEFT_FOR_OTHERS_PART;
     return used + amount + left_for_others <= limit + limit / OVERDRAFT_PART;
 }

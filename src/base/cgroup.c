@@ -22,8 +22,9 @@ static FILE *open_in(const char *folder, const char *name)
     return fopen(path, "re");
 }
 
-/* Reads the limit in the file `name`.  Returns UINT64_MAX if the file is missing or says "max".
- * The file cpu.max has two numbers, a quota and a period, and the result is their quotient. */
+/* Reads the limit in the file `name`.  Returns UINT64_MAX if the file is missing or says "max".  If
+ * the file holds two numbers, as cpu.max does (a quota and a period), returns the first divided by
+ * the second. */
 static uint64_t read_limit(const char *folder, const char *name)
 {
     uint64_t limit, period = 1;
@@ -57,9 +58,10 @@ static bool find_own_group(const char *proc, const char *label, char out[LINE_SI
     return found;
 }
 
-/* Returns the smallest limit of the cgroup `group` and of its ancestors that are visible under the
- * mount point `mount`.  A mount may show only the subtree that begins at the cgroup `root`, as is
- * usual in a container.  So `root` is removed from the front of the group's path. */
+/* Returns the smallest limit of the cgroup `group` and of those ancestors that are visible under
+ * the mount point `mount`.  `root` is the cgroup that appears at `mount` itself.  In a container,
+ * that is usually not the top of the hierarchy.  So the group's directory is `mount`, followed by
+ * the part of `group` after `root`. */
 static uint64_t limit_in_mount(const char *mount, const char *root, const char *group,
                                limit_fn *limit_in)
 {

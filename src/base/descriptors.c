@@ -13,8 +13,8 @@ enum {
     /* Each peer opens two connections to this node.  Allow for twice as many, because a peer may
      * reconnect before its old connections have closed. */
     CONNECTIONS_FROM_PEER = 4,
-    /* The raft port also gets 1/16 of the descriptors beyond the minimum, for connections from
-     * nodes that are not members. */
+    /* If the process may open more descriptors than it needs at a minimum, 1/16 of the surplus goes
+     * to the raft port, for connections from nodes that are not members. */
     NON_MEMBERS_PART = 16,
 };
 
@@ -62,8 +62,9 @@ void descriptors_reserve(uint64_t n)
 
 void descriptors_occupy_standard(void)
 {
-    /* open() returns the lowest free descriptor, which is `fd`.  Open "/" as the placeholder,
-     * because a container may have no /dev/null. */
+    /* Fill each closed standard descriptor with a placeholder.  open() returns the lowest free
+     * descriptor, which is `fd`.  The placeholder is "/", because a container may have no
+     * /dev/null. */
     for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
         if (fcntl(fd, F_GETFD) < 0)
             (void)!open("/", O_PATH | O_CLOEXEC);

@@ -1,8 +1,9 @@
 /* job_queue.c - implements the job queue as a linked list under a mutex.
  *
- * Threads wait for events such as QUEUE_CLOSED, and all events share one condition variable.  Each
- * change to the queue is enclosed in begin_change and end_change.  These wake the waiting threads
- * only if the change has set an event that was not set before. */
+ * Threads wait for conditions of the queue, called events, such as QUEUE_JOBS or QUEUE_CLOSED.  All
+ * events share one condition variable.  Code that changes the queue calls begin_change before and
+ * end_change after.  end_change wakes the waiting threads only if an event has become true in
+ * between. */
 #include <holdfast/job_queue.h>
 
 #include <stdlib.h>

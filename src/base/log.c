@@ -4,10 +4,11 @@
  * non-blocking: O_NONBLOCK would affect other processes too, and regular files ignore it.  So a
  * separate thread writes the lines.
  *
- * Normally, a thread that logs a line waits until the line is written.  That way the log is
- * complete after a crash, and an event appears in the log before its effects are visible.  But
- * these waits are limited to WAIT_US per second in total.  Beyond that, lines collect in a queue,
- * and are dropped if the queue is full. */
+ * Normally, a thread that logs a line still waits until the line is written.  That way the log is
+ * complete after a crash, and an event appears in the log before its effects are visible.
+ *
+ * These waits are limited to a total of WAIT_US per second.  Once that time is used up, threads
+ * only queue their lines.  If the queue is full, lines are dropped. */
 #include <holdfast/log.h>
 
 #include "log_json.h"
@@ -159,8 +160,8 @@ static bool wait_until_drained(uint64_t timeout_us)
     return queue.running && job_queue_wait(&queue.lines, QUEUE_DRAINED, timeout_us, NULL) != 0;
 }
 
-/* Waits until the queued lines are written.  The waits within one second are limited to WAIT_US in
- * total. */
+/* Waits briefly for the queued lines to be written.  All calls within one second together wait at
+ * most WAIT_US. */
 static void wait_briefly(void)
 {
     uint64_t now_us = clock_monotonic_us();

@@ -1,10 +1,12 @@
 /* log_json.c - formats one log line as a JSON object.
  *
- * Each key=value pair of the line becomes a member.  The pairs are found by parsing the printf
- * format, not the printed text.  The format shows where each value begins and ends, and whether it
- * is a number.  So a value that contains " x=1" cannot pose as another member, and an id that
- * happens to have only digits stays a string.  tests/lint/log_members.py checks that each member
- * has the same type in all formats. */
+ * Each key=value pair of the line becomes a JSON field.  The pairs are found by parsing the printf
+ * format, not the printed text, because the format shows where each value begins and ends, and
+ * whether it is a number.  So a value that contains " x=1" cannot pose as another field, and an id
+ * that happens to have only digits stays a string.
+ *
+ * tests/lint/log_members.py checks that a field has the same type in every log line that uses
+ * it. */
 #include "log_json.h"
 
 #include <holdfast/arithmetic.h>
@@ -13,9 +15,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Adds one member to the line.  If the line would exceed LOG_LINE_MAX, a string is halved until it
- * fits.  A number that does not fit, or a string that does not fit even when empty, is left out
- * together with its name. */
+/* Adds one JSON member (a name and a value) to the log line.  If the line would exceed
+ * LOG_LINE_MAX, a string value is halved until it fits.  The whole member is left out if it still
+ * does not fit, or if its value is a number that does not fit. */
 static void put_member(struct json *line, const char *name, size_t name_size, struct slice value,
                        bool number)
 {
@@ -45,7 +47,8 @@ struct pair {
     const char *next; /* The start of the next pair, or the end of the format. */
 };
 
-/* Parses the pair at the start of `format`.  Returns false if there is no complete pair. */
+/* Parses the key=value pair at the start of the printf format `format`.  Returns false if there is
+ * no complete pair. */
 static bool read_pair(const char *format, struct pair *out)
 {
     const char *equals = strchr(format, '=');
@@ -111,8 +114,9 @@ static void put_pairs(struct json *line, const char *format, va_list args, struc
 void log_json(struct json *line, const char *when, const char *level, const char *node,
               const char *sentence, const char *format, va_list args)
 {
-    /* The buffer is larger than a log line on purpose.  put_member may shorten a long value so that
-     * the later values still fit into the line.  vsnprintf must not have cut those values off. */
+    /* The buffer is larger than a log line on purpose, so that vsnprintf does not cut off the
+     * values that follow a very long one.  put_member then shortens the long value, so that all
+     * values fit into the line. */
     char text[2 * LOG_LINE_MAX];
     va_list copy;
     va_copy(copy, args);

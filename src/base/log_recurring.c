@@ -1,9 +1,9 @@
-/* log_recurring.c - logs the end of a problem that shows only as a series of events.
+/* log_recurring.c - logs that a recurring problem has ended.
  *
- * When a peer is refused or a client hits a limit, the node keeps no state that says when the
- * problem is over.  The code that sees these events just repeats its warning, about once a minute,
- * while they continue.  So if a warning has not been logged for two minutes, at least a whole
- * minute has passed without an event, and this file logs that the problem has ended. */
+ * Some problems show only as repeated events, such as a refused peer or a client that hits a limit.
+ * No state says when these problems are over.  While the events continue, the code that sees them
+ * repeats its warning about once a minute.  So two minutes without the warning mean at least one
+ * minute without an event, and this file then logs that the problem has ended. */
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 

@@ -76,9 +76,9 @@ uint64_t memory_limit(void)
     return limit_bytes;
 }
 
-/* Only one thread at a time may call malloc_trim.  If a sanitizer or jemalloc has replaced malloc,
- * glibc's allocator is still uninitialized.  malloc_trim then initializes it, which is not
- * thread-safe. */
+/* The flag `is_trimming` keeps two threads from calling malloc_trim at once.  If a sanitizer or
+ * jemalloc has replaced malloc, glibc's own allocator is still uninitialized.  malloc_trim then
+ * initializes it, and that step is not thread-safe. */
 void memory_trim(void)
 {
 #ifdef __GLIBC__

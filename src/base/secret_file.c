@@ -19,10 +19,12 @@
 
 enum { PATH_SIZE_MAX = 4096 };
 
-/* Returns true if the file seems to be on a Kubernetes volume that is shared with the pod's group:
- * its directory is setgid, has the same group, and gives that group full access.  Kubernetes grants
- * the group access to all files of such a volume on each mount, so group access must be
- * tolerated. */
+/* Returns true if the file seems to be on a Kubernetes volume that is shared with the pod's group.
+ * We recognize such a volume by the file's directory: it is setgid, has the same group as the file,
+ * and gives that group full access.
+ *
+ * A secret file on such a volume must be accepted even though its group can access it, because
+ * Kubernetes grants that access again on each mount. */
 static bool is_on_group_volume(const char *path, const struct stat *about)
 {
     char copy[PATH_SIZE_MAX];
@@ -35,8 +37,10 @@ static bool is_on_group_volume(const char *path, const struct stat *about)
 /* Returns true if the file's mode gives other users more access than a secret should allow.
  *
  * Any mode is accepted on a read-only mount.  Containers get their secrets on such mounts, by
- * default with mode 0644 or 0444, and only the container can see the mount.  If root owns the file,
- * the file's group may read it.  That lets a server that does not run as root read its key. */
+ * default with mode 0644 or 0444, and only the container can see the mount.
+ *
+ * If root owns the file, the file's group may read it.  That lets a server that does not run as
+ * root read its key. */
 static bool others_have_access(int fd, const char *path, const struct stat *about)
 {
     struct statvfs mount;
@@ -49,9 +53,10 @@ static bool others_have_access(int fd, const char *path, const struct stat *abou
     return (about->st_mode & forbidden) != 0;
 }
 
-/* Deals with a secret file that others may read, and returns false if the file stays unsafe.  If
- * only the group has access, the operator probably intended that, perhaps for another service, so
- * the function just warns.  If all users have access, the function removes that access. */
+/* Handles a file with a secret that users other than its owner may read.  If only the file's group
+ * has access, the function just warns, because the operator probably intended that, perhaps for
+ * another service.  If all users have access, the function removes that access.  Returns false if
+ * removing it fails. */
 static bool protect(int fd, const char *path, const struct stat *about)
 {
     if ((about->st_mode & S_IRWXO) == 0) {

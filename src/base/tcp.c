@@ -23,8 +23,9 @@ static void set_common_options(int fd)
      * delayed acknowledgement of the first arrives. */
     set_option(fd, IPPROTO_TCP, TCP_NODELAY, 1);
 #ifdef TCP_KEEPIDLE
-    /* Repeat an unanswered keepalive probe every second until TCP_SILENCE_MS has passed.  With that
-     * many probes, a few lost packets do not end the connection. */
+    /* Send a keepalive probe after TCP_PROBE_MS of silence, and repeat it every second until the
+     * silence has lasted TCP_SILENCE_MS.  The probes are this frequent so that a few lost packets
+     * do not end the connection. */
     set_option(fd, IPPROTO_TCP, TCP_KEEPIDLE, TCP_PROBE_MS / 1000);
     set_option(fd, IPPROTO_TCP, TCP_KEEPINTVL, 1);
     set_option(fd, IPPROTO_TCP, TCP_KEEPCNT, (TCP_SILENCE_MS - TCP_PROBE_MS) / 1000);
@@ -51,9 +52,11 @@ void tcp_setup_listener(int fd)
 }
 
 /* Restores the default cap on the interval between zero-window probes, which tcp_setup_listener has
- * lowered.  The kernel doubles that interval with each probe.  After close(), it discards the
- * unsent data as soon as the interval reaches the cap.  So with the low cap, a slow reader would
- * lose the end of its response. */
+ * lowered.
+ *
+ * While a client does not read, the kernel probes it, and doubles the interval after each probe.
+ * Once the socket is closed, the kernel discards the unsent data as soon as the interval reaches
+ * the cap.  So with the low cap, a slow client would lose the end of its response. */
 void tcp_prepare_close(int fd)
 {
     set_option(fd, IPPROTO_TCP, TCP_RTO_MAX_MS, LINUX_RTO_MAX_MS);

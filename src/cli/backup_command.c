@@ -49,11 +49,11 @@ struct target {
     struct holdfast_snapshot snapshot;
     char node[HOLDFAST_URL_MAX];
     uint64_t written;
-    /* The backup's revision, and the id of the cluster history that the revision belongs to.
-     * verify() sets this field. */
+    /* Why no cluster could be restored from the snapshot's Raft index and term
+     * (backup_file_check_index), or NULL.  It is set only for a backup to standard output. */
     const char *fault;
-    /* The backup's revision, and the id of the cluster history to which that revision belongs.
-     * verify() sets this field. */
+    /* The backup's revision and timeline, which say how recent its data is.  verify() sets this
+     * field. */
     struct backup_position position;
     int write_errno; /* The errno of a failed write to the file, or 0. */
     /* True if the download had to start over after part of it went to standard output, which cannot
@@ -156,8 +156,9 @@ static int refuse_file(const char *what, const char *file, int code)
                         shortage_strerror(code, file));
 }
 
-/* Removes an existing FILE.part, after waiting for any backup that is still writing it.  We never
- * reuse that file, because another user may own it or have it open.  Returns 0 or an errno. */
+/* Removes an existing FILE.part, the temporary file of a download.  If another backup is still
+ * writing that file, waits for it to finish first.  We never reuse the file, because another user
+ * may own it or have it open.  Returns 0 or an errno. */
 static int clear_part(struct target *target)
 {
     target->fd = open(target->part, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
@@ -263,9 +264,9 @@ static int refuse_copy(const struct target *target, const char *fault)
                         target->node, fault);
 }
 
-/* Opens the downloaded file with the same checks as `holdfast restore`.  Stores the backup's
- * revision, and the id of the cluster history that it belongs to, in `target->position`.  Returns
- * the exit status. */
+/* Checks the downloaded file in the same way as `holdfast restore`, and returns the exit status.
+ * Stores the backup's revision and timeline in `target->position`.  (The timeline is an id that
+ * changes when a cluster starts again without data.) */
 static int verify(struct target *target)
 {
     struct backup_file backup;
@@ -294,10 +295,10 @@ static const char *const protections[] = {
     [BACKUP_UNREADABLE] = "that this program cannot read; holdfast doctor --backup=FILE says why",
 };
 
-/* Refuses to overwrite an existing backup that may have data which the new one lacks, for example
- * because the cluster has restarted empty.  Otherwise a nightly job with --force could destroy the
- * only good backup.  A file that is not a backup is replaced as requested.  Returns the exit
- * status. */
+/* Refuses to overwrite an existing backup that may have data which the new backup lacks, for
+ * example because the cluster has restarted empty.  Without this check, a nightly job with --force
+ * could destroy the only good backup.  An existing file that is not a backup may be overwritten.
+ * Returns the exit status. */
 static int check_replaced_backup(const struct target *target)
 {
     struct backup_position old;
@@ -424,8 +425,8 @@ static int back_up_to_file(struct session *session, const char *file,
 
 /* ---- a directory of backups */
 
-/* Reports the old backups that were kept for the reason `fate`; `fates` has the reason for each
- * backup.  Prints why they were not deleted, and an `rm` command that removes them. */
+/* Reports the old backups that were kept for the reason `fate`.  Prints why they were not deleted,
+ * and an `rm` command that removes them.  fates[i] says what was decided for backups[i]. */
 static void report_protected(const char *folder, const struct stored_backup *backups, size_t n,
                              const enum backup_fate *fates, enum backup_fate fate)
 {

@@ -24,8 +24,8 @@ struct bench_plan {
     bool keep; /* True if the written keys are not deleted at the end. */
 };
 
-/* The --wait flag of `holdfast lock`.  Without the flag, the command waits for ever, so `given`
- * tells that case apart from --wait=0. */
+/* The --wait flag of `holdfast lock`.  `given` is false if the flag is absent, and the command then
+ * waits for ever.  That differs from --wait=0, although `ms` is 0 in both cases. */
 struct lock_wait {
     bool given;
     uint64_t ms;
@@ -83,7 +83,9 @@ enum client_flag {
     FLAG_RANGE = 1 << 7,
     FLAG_FILE = 1 << 8,
     FLAG_MEMBER = 1 << 9,
-    FLAG_REPLACE = 1 << 10, /* The flags of `holdfast backup`, such as --force. */
+    /* Marks the flags that `holdfast backup` accepts, such as --force, which replaces an existing
+     * file. */
+    FLAG_REPLACE = 1 << 10,
     FLAG_BENCH = 1 << 11,
     FLAG_TOKEN = 1 << 12,
     FLAG_LOCK = 1 << 13,

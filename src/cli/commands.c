@@ -1,6 +1,6 @@
-/* commands.c - the table of the commands that talk to a cluster.  Each row has the name, the
- * arguments and the summary for --help, the accepted groups of flags, the least and the most
- * arguments, and the function that runs the command. */
+/* commands.c - the table of the commands that talk to a cluster.  Each row has, in this order: the
+ * command's name, its arguments and its summary as --help shows them, the groups of flags that it
+ * accepts, the minimum and maximum number of arguments, and the function that runs it. */
 #include "commands.h"
 #include "client_flags.h"
 #include "session.h"

@@ -12,8 +12,8 @@ bool client_is_confirmed(const struct client_flags *flags);
 /* Prints `text`, which says what the command would do, and asks for confirmation unless --yes was
  * given.  Returns COMMAND_CONTINUE if the command should go ahead, and otherwise its exit status.
  *
- * With --dry-run the command never goes ahead.  `preview` is the node's response to a dry run,
- * which --dry-run prints instead of `text` if the output is JSON. */
+ * With --dry-run the command never goes ahead.  `preview` is the node's response to a dry run of
+ * the command.  With both --dry-run and JSON output, `preview` is printed instead of `text`. */
 int client_confirm(struct session *session, const struct holdfast_result *preview,
                    const char *text);
 

@@ -1,6 +1,7 @@
-/* defrag_command.c - holdfast defrag: the nodes shrink their files, one after the other.
+/* defrag_command.c - holdfast defrag: makes the nodes shrink their files, one node after the other.
  *
- * The leader goes last, so that leadership changes at most once. */
+ * A leader may hand over its leadership while it is defragmenting.  So the leader goes last, and
+ * leadership changes at most once. */
 #include "commands.h"
 #include "output.h"
 #include "session.h"
@@ -73,9 +74,9 @@ static bool is_hung(const struct holdfast_result *info, const char *id)
     return hung;
 }
 
-/* Asks the node at `url` for its status, and adds the node to those to defragment.  A node that
- * does not respond is skipped.  The status request finds that out within the usual timeout, whereas
- * a defrag request would wait for an hour. */
+/* Adds the node at `url` to the nodes to defragment, unless it does not respond.  The function
+ * tests that with a status request, which fails within the usual timeout.  A defrag request to an
+ * unresponsive node would wait for an hour. */
 static void add_target(struct run *run, const struct holdfast_result *info, const char *url)
 {
     struct holdfast_call call = run->session->call;
@@ -196,9 +197,9 @@ static void defragment_all(struct run *run)
         defragment_group(run, true);
 }
 
-/* Chooses the nodes to defragment.  With --only-endpoints, these are the endpoints.  Otherwise they
- * are all members except witnesses, which have no data.  The default is the member list, because
- * the default endpoints may include addresses where no node runs. */
+/* Chooses the nodes to defragment: all cluster members except witnesses, which have no data.  With
+ * --only-endpoints, it chooses the client's configured endpoints instead.  The endpoints are not
+ * used otherwise, because the default endpoints may include addresses where no node runs. */
 static void find_targets(struct run *run, const struct holdfast_result *info)
 {
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];

@@ -1,5 +1,6 @@
-/* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM, SIGHUP and SIGQUIT, and ends
- * the process by such a signal once a command has cleaned up. */
+/* interrupt.c - installs and restores the handlers of SIGINT, SIGTERM, SIGHUP and SIGQUIT.  After
+ * an interrupted command has cleaned up, this module terminates the process with the signal that
+ * was caught. */
 #include "interrupt.h"
 
 #include <stdbool.h>

@@ -192,8 +192,9 @@ static void print_kv(const struct client_flags *flags, const struct holdfast_kv 
     }
 }
 
-/* Prints one line for each key of a page, and for each prefix that stands for deeper keys in a list
- * with --delimiter.  Keys and prefixes arrive in two sorted arrays, which are merged here. */
+/* Prints one line for each key of a page.  With --delimiter, the page also has prefixes, which
+ * stand for groups of keys as directories do, and each gets a line too.  Keys and prefixes arrive
+ * in two sorted arrays, which are merged here. */
 static void print_lines(const struct client_flags *flags, const struct holdfast_result *page)
 {
     size_t next_key = 0, next_prefix = 0;

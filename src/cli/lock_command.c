@@ -68,9 +68,9 @@ struct lock {
 /* The number of a signal that arrived while we waited for the lock, or 0. */
 static volatile sig_atomic_t cancelled_by;
 
-/* The first signal cancels the wait for the lock.  Cancelling needs a request to the cluster, so a
- * second signal makes the process exit at once.  SIGHUP never counts as the second signal, because
- * a closed terminal may send it twice. */
+/* The first signal cancels the wait for the lock.  Cancelling needs a request to the cluster, which
+ * may take a while, so the user can send a second signal to exit at once.  SIGHUP never counts as
+ * the second signal, because a closed terminal may send it twice. */
 static void on_interrupt(int number)
 {
     if (cancelled_by != 0 && number != SIGHUP)
@@ -103,9 +103,10 @@ static void on_retry(void *arg, const char *why)
     fprintf(stderr, "holdfast: %s; waiting for the cluster\n", why);
 }
 
-/* Checks that the cluster answers a read within --timeout.  This check comes first because the wait
- * for the lock has no time limit.  Returns COMMAND_OK unless the cluster is unavailable.  Other
- * errors are ignored here, because the request for the lock will report them. */
+/* Checks that the cluster answers a read within --timeout.  Without this check, the command could
+ * wait forever for a cluster that is down, because the wait for the lock has no time limit.
+ * Returns COMMAND_OK unless the cluster is unavailable.  Other errors are ignored here, because the
+ * request for the lock will report them. */
 static int check_cluster(struct session *session, const char *name)
 {
     char prefix[LOCK_NAME_MAX + 2];
@@ -176,9 +177,9 @@ static void *write_line(void *line)
     return NULL;
 }
 
-/* Prints the fencing token from a separate thread, because standard output may block, and the main
- * thread must keep watching the lock.  The printing thread avoids stdio, because exit() would block
- * while flushing stdout.  Returns false if the thread cannot start. */
+/* Prints the fencing token from a separate thread, because a write to standard output may block,
+ * and the main thread must keep watching the lock.  The new thread bypasses stdio, or else exit()
+ * could block while flushing stdout.  Returns false if the thread cannot start. */
 static bool print_token(const struct lock *lock)
 {
     static char line[sizeof lock->token + 1];
@@ -348,9 +349,10 @@ static void end_descendants(struct lock *lock)
     }
 }
 
-/* If the lock is lost, sends SIGTERM to the command's processes, and SIGKILL after a grace period.
- * Returns how many milliseconds may pass before the next call.  Returns 0 if the caller must stop
- * waiting, because the command was killed or no command is running. */
+/* If the lock is lost, sends SIGTERM to the processes of the user's command, and SIGKILL after a
+ * grace period.  Returns how many milliseconds the caller may wait for the command before it calls
+ * this function again.  Returns 0 if the caller must stop waiting, because the command was killed
+ * or no command is running. */
 static uint64_t stop_command_if_lost(struct lock *lock)
 {
     if (!lock->lost)
@@ -369,11 +371,12 @@ static uint64_t stop_command_if_lost(struct lock *lock)
     return 0;
 }
 
-/* Handles a stop signal such as Ctrl-Z.  A stopped process cannot renew the lock, so this function
- * stops the command first, and then this process.  After SIGCONT, the command continues only if the
- * lock is still held.
+/* Handles a stop signal such as Ctrl-Z.  While this process is stopped, it cannot renew the lock,
+ * so the child command must not keep running.  This function therefore stops the child first, and
+ * then this process.  After SIGCONT, the child continues only if the lock is still held.
  *
- * Without a command, we cannot stop whatever relies on the lock, so the signal is ignored. */
+ * If `holdfast lock` was given no command, the signal is ignored, because we cannot stop whatever
+ * relies on the lock. */
 static void suspend(struct lock *lock, int signal)
 {
     sigset_t only;
@@ -438,10 +441,11 @@ static void on_alarm(int number)
     (void)number;
 }
 
-/* Reports that the lock is lost, and exits.  If no child command was given, the lock's user learns
- * of the loss only from this process's exit, so the exit must not be delayed.  A timer therefore
- * interrupts the message if standard error blocks, and the lease is left to expire instead of being
- * revoked. */
+/* Reports that the lock is lost, and exits.
+ *
+ * If `holdfast lock` runs without a child command, its exit is the only sign to the user that the
+ * lock is gone, so nothing may delay the exit.  A timer interrupts the error message if standard
+ * error blocks.  The lease is not revoked, but left to expire. */
 static _Noreturn void exit_lost(const struct lock *lock)
 {
     const struct timeval tick = { .tv_usec = POLL_MS * 1000 };

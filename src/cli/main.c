@@ -55,8 +55,8 @@ static int version_command(int argc, char **argv)
 
 static int help_command(int argc, char **argv);
 
-/* The commands that run a node or are tools of their own.  Commands such as `get` and `put`, which
- * share a session with a cluster, are in the table in commands.c. */
+/* The commands that run a node or a standalone tool.  Client commands such as `get` and `put`,
+ * which talk to a cluster through a session, are in the table in commands.c. */
 static const struct subcommand commands[] = {
     { "server", "run a node", server_command },
     { "demo", "run a cluster on this machine, with commands to try", demo_command },

@@ -13,8 +13,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Extends the member's "role" for display, as in "learner, replaces X" or "learner, stays" for a
- * learner that will not be promoted. */
+/* Adds details to the member's "role" for display.  For example, "learner, replaces X" is a learner
+ * that will replace member X, and "learner, stays" is a learner that will not be promoted. */
 static void explain_role(cJSON *member)
 {
     char text[80];
@@ -48,9 +48,9 @@ static bool is_unreachable(const cJSON *status, const cJSON *member)
     return false;
 }
 
-/* Fills in each member's "health" if no leader has answered.  Normally only the leader reports
- * health, but any node knows which members it cannot connect to.  The members that `node` cannot
- * connect to are shown as "down", and the others as "unknown". */
+/* Fills in each member's "health" when no leader has answered.  Normally only the leader reports
+ * health.  As a substitute, this function asks `node` which members it cannot connect to.  Those
+ * members are shown as "down", and the others as "unknown". */
 static void fill_health(struct session *session, const char *node, cJSON *members)
 {
     struct holdfast_call call = session->call;

@@ -8,10 +8,10 @@
 
 #include <cjson/cJSON.h>
 
-/* Prints a response that has a "members" array, as client_show_parsed does.  Normally the leader
- * supplies each member's "health".  If a node other than the leader has answered, this function
- * prints a warning.  It then shows the members that this node cannot reach as "down", and the rest
- * as "unknown". */
+/* Prints a response that has a "members" array, as client_show_parsed does.  Only the leader
+ * reports each member's "health".  If a non-leader has answered, this function prints a warning and
+ * fills in the health itself: "down" for the members that the answering node cannot reach, and
+ * "unknown" for the rest. */
 int client_show_members(struct session *session, struct holdfast_result *result,
                         void (*print)(cJSON *json));
 

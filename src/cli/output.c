@@ -300,8 +300,8 @@ void pager_print_end(const struct pager *pager)
     printf(",\"revision\":%" PRIu64, pager->revision);
 }
 
-/* Returns the size of the character at `p` if it can be printed as it is, and 0 if its first byte
- * must be escaped. */
+/* Returns the size in bytes of the character at `p` if it can be printed as it is, and 0 if its
+ * first byte must be escaped.  `percent` is true for percent-encoded output. */
 static size_t printable_size(const unsigned char *p, size_t size, bool percent)
 {
     if (!percent)

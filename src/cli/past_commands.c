@@ -119,8 +119,9 @@ int client_compact(struct session *session, int argc, char **argv)
     snprintf(text, sizeof text, "%s %s before revision %s; this cannot be undone",
              client_is_confirmed(flags) ? "forgetting" : "would forget",
              COUNTED(preview->count, "revision"), oldest);
-    /* Compact to the revision of the preview, not to --to again.  An age such as 15m would name a
-     * later revision by the time the user has confirmed. */
+    /* Compact to the revision that the preview showed, instead of resolving --to a second time.  If
+     * --to is an age such as 15m, it would name a later revision by the time the user has
+     * confirmed. */
     snprintf(to, sizeof to, "%" PRIu64, preview->oldest_revision);
     int status = client_confirm(session, preview, text);
     holdfast_result_free(preview);

@@ -96,9 +96,9 @@ static char *next_command(const char *text, int state)
     }
 }
 
-/* Returns the next completion of `text` among the cluster's keys, or NULL after the last.  libedit
- * passes a `state` of 0 for the first.  Keys are completed up to the next slash, and those that
- * would need quotes are left out. */
+/* Returns the next key of the cluster that completes `text`, or NULL if there are no more.  libedit
+ * passes a `state` of 0 in the first call.  A key is completed only up to its next slash.  Keys
+ * that would need quotes are left out. */
 static char *next_key(const char *text, int state)
 {
     static size_t next;

@@ -93,10 +93,12 @@ static void add_status(struct status_table *status_table, const char *address,
     cJSON_AddItemToArray(status_table->rows, row);
 }
 
-/* Returns true if `member` is running, and is waiting for the other members of a new cluster.  We
- * cannot ask the member, because its HTTP address is unknown: members announce that address through
- * the Raft log, which is still empty.  So a member counts as running unless table->waiting_for
- * lists it as missing. */
+/* Returns true if `member` of a new cluster is running, and is waiting for the other members to
+ * start.  table->waiting_for lists the members that are still missing, and every other member
+ * counts as running.
+ *
+ * We cannot ask the member itself, because its HTTP address is unknown.  Members announce that
+ * address through the Raft log, which is still empty. */
 static bool is_waiting(const struct status_table *table, const struct holdfast_member *member)
 {
     const cJSON *item;
@@ -151,9 +153,9 @@ static void query_node(struct session *session, const char *url, struct status_t
     struct holdfast_result *result = holdfast_status(session->db, &call);
     if (result->error != HOLDFAST_OK) {
         status_table->witness_refused |= strcmp(result->code, "witness") == 0;
-        /* If the member list is known, client_status adds the unreachable members to the table
-         * later, and leaves out endpoints that are not members.  Without the list, add this
-         * endpoint now. */
+        /* If the member list is known, do nothing here: client_status later adds a row for each
+         * unreachable member, and an endpoint that is not a member needs no row.  Without the list,
+         * add a row for this unreachable endpoint now. */
         if (status_table->info == NULL)
             add_unreachable(status_table, NULL, address);
     } else if (mark_listed(status_table, result->status->id)) {
@@ -208,9 +210,9 @@ int client_status(struct session *session, int argc, char **argv)
     (void)argc, (void)argv;
     if (session->call.timeout_ms == 0 || session->call.timeout_ms > NODE_TIMEOUT_MS)
         session->call.timeout_ms = NODE_TIMEOUT_MS;
-    /* As a side effect, holdfast_info makes the library learn all members, even those that are not
-     * among the endpoints.  With --only-endpoints we may not contact the additional members.  The
-     * member list is then ignored, so that they are not shown as unreachable. */
+    /* Call holdfast_info, so that the library learns of all members, even those that are not among
+     * the endpoints.  With --only-endpoints we may not contact those extra members.  In that case
+     * ignore the member list, so that they are not shown as unreachable. */
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     if (client_is_refused(info) || connect_is_foreign(info))
         return client_fail(session, info);

@@ -1,6 +1,7 @@
-/* curl_handles.c - creates and frees the libcurl handles of a connection.  While it does so, fork()
- * in other threads has to wait.  libcurl may hold locks of the TLS library, and in a child process
- * those would stay locked forever. */
+/* curl_handles.c - creates and frees the libcurl handles of a connection.
+ *
+ * Meanwhile a fork() in another thread is made to wait.  libcurl may be holding locks of the TLS
+ * library, and in a child process those would stay locked forever. */
 #include "curl_handles.h"
 
 #include "fork.h"

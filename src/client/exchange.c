@@ -24,8 +24,9 @@ enum {
     /* A socket that was idle for longer than this is not reused.  The limit is below the nodes' own
      * idle timeout, so that a node does not close a socket just as we send on it. */
     CONNECTION_AGE_MAX_S = 20,
-    /* Each request passes the node a timeout that is at least this much shorter than the client's
-     * own.  If the client's timeout is very short, the margin is half of it instead. */
+    /* Each request tells the node a timeout that is shorter than the client's own, so that the
+     * node's answer arrives in time.  The difference is at least MARGIN_MIN_MS, or half of the
+     * client's timeout if that is less. */
     MARGIN_MIN_MS = 50,
 };
 
@@ -78,9 +79,11 @@ static bool is_for_sink(const struct sending *sending)
     return status == 200;
 }
 
-/* Passes a piece of the response body to the application's callbacks.  The callbacks may call
- * fork(), so forking is allowed while they run.  If a callback returns in the child process, the
- * child stops the transfer.  Returns 0 to make libcurl abort. */
+/* Passes a piece of the response body to the application's callbacks.  Returns `size`, or 0 to make
+ * libcurl abort the transfer.
+ *
+ * A callback may call fork(), so the library's block on forking (fork.h) is lifted while the
+ * callbacks run.  If a callback returns in the child process, the child aborts the transfer. */
 static size_t write_to_sink(struct sending *sending, const char *data, size_t size)
 {
     const struct holdfast_sink *sink = sending->sink;
@@ -305,9 +308,9 @@ static CURLcode perform(const char *node, struct sending *sending)
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_FUNCTION, on_lookup);
     curl_easy_setopt(curl, CURLOPT_RESOLVER_START_DATA, sending);
     CURLcode code = forget != NULL ? transfer(sending) : CURLE_OUT_OF_MEMORY;
-    /* If sending had already begun, a reused connection broke, and libcurl wanted a new connection
-     * to send the request again.  The server may have received the request, so do not repeat it
-     * here. */
+    /* If libcurl asks for a lookup after it has begun to send, then a reused connection broke, and
+     * libcurl wants to resend the request on a new connection.  The server may already have
+     * received the request, so report an error instead. */
     if (sending->needs_lookup && sending->sends_begun > 0) {
         snprintf(out->error, sizeof(out->error), "connection closed");
     } else if (sending->needs_lookup) {
@@ -356,8 +359,8 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms);
-    /* The URL already has a query here, so `&` is right: only writes have an idempotency key, and
-     * every write got the timeout parameter above. */
+    /* Starting with `&` is safe, because the URL already has a query.  Only writes have an
+     * idempotency key, and the code above adds the timeout parameter to every write. */
     if (request->key != NULL)
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {

@@ -1,14 +1,16 @@
-/* fork.c - keeps the library usable in the child of a fork, and harmless to the parent.
+/* fork.c - keeps the library usable in the child of a fork, and keeps the child from harming the
+ * parent's connections.
  *
  * fork(2) copies only the calling thread, so a lock that another thread holds would stay locked in
  * the child.  A fork therefore waits until no thread holds a handle's lock or runs inside libcurl,
- * whose TLS library has locks of its own.  That wait is short, because threads let forks proceed
- * while they wait for the network.
+ * whose TLS library has locks of its own.  That wait is short, because a thread that is waiting for
+ * the network does not hold up a fork.
  *
- * The child never frees the parent's connections, because libcurl would then end their TLS sessions
- * for the parent too.  Instead, the child replaces each of their descriptors by an unconnected
- * socket.  So it can neither use a connection nor keep it open.  The descriptor's number stays
- * taken, so a call in progress cannot write to an unrelated file. */
+ * The child never frees the connections that it has inherited, because libcurl would then end their
+ * TLS sessions for the parent too.  Instead, the child replaces each of their descriptors by an
+ * unconnected socket.  The child can then neither use the parent's connections nor keep them open.
+ * Simply closing a descriptor would not do: its number could be reused, and a call in progress
+ * could then write to an unrelated file. */
 #include "fork.h"
 
 #include "buffer.h"
@@ -65,9 +67,9 @@ static void in_parent(void)
     pthread_rwlock_unlock(&in_curl);
 }
 
-/* In the child after a fork, replaces the socket `fd` by an unconnected socket.  FD_CLOEXEC need
- * not be set atomically: the child has only this thread, so no exec can happen before the flag is
- * set. */
+/* Replaces the socket `fd` by an unconnected socket.  This runs in the child after a fork.  The
+ * child has only one thread, so no exec can happen between creating the new socket and setting
+ * FD_CLOEXEC on it. */
 static void disconnect(int fd)
 {
     close(fd); /* Close first, in case the process has no free descriptor for the new socket. */
@@ -95,13 +97,15 @@ static void in_child(void)
             abandoned = idle;
         }
         db->n_idle = 0;
-        /* Drop the child's copy of the list of finished idempotency keys.  The parent will report
-         * those keys to the cluster. */
+        /* `done` lists the idempotency keys of finished writes, so that the cluster can be told to
+         * drop their stored results.  The parent process will tell it, so clear the child's copy of
+         * the list. */
         db->n_done = 0;
     }
     unlock_handles();
-    /* Initialize the lock again instead of unlocking it.  Only the thread that took a write lock
-     * may release it, and this thread has a new id in the child. */
+    /* The parent took the write lock `in_curl` before the fork.  The child cannot unlock it,
+     * because only the locking thread may do so, and that thread has a new id in the child.  So
+     * initialize the lock again. */
     in_curl = (pthread_rwlock_t)PTHREAD_RWLOCK_INITIALIZER;
 }
 
@@ -145,8 +149,8 @@ void fork_remove_handle(struct holdfast *db)
     pthread_mutex_unlock(&lock);
 }
 
-/* Records whether `fd` is a socket of this library.  When `ours` is true, returns false if memory
- * ran out. */
+/* Records whether `fd` is a socket of this library (`ours`).  Returns false if `ours` is true and
+ * there was no memory to record that. */
 static bool mark_socket(int fd, bool ours)
 {
     pthread_mutex_lock(&lock);

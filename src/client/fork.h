@@ -14,9 +14,9 @@
 bool fork_init(void);
 void fork_add_handle(struct holdfast *db);
 void fork_remove_handle(struct holdfast *db);
-/* Between fork_block and fork_allow, a fork(2) by another thread has to wait.  Put them around each
- * use of libcurl that may touch TLS or a socket.  The pairs must not nest.  Between them, the
- * thread must neither wait nor call the application. */
+/* Between fork_block and fork_allow, a fork(2) by another thread has to wait.  Put these calls
+ * around each use of libcurl that may touch TLS or a socket.  They must not nest.  While forks are
+ * blocked, the thread must not wait for anything, or run the application's callbacks. */
 void fork_block(void);
 void fork_allow(void);
 /* Runs a transfer like curl_easy_perform, but lets other threads fork while it waits for the

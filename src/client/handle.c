@@ -124,8 +124,8 @@ enum holdfast_error holdfast_set_token(struct holdfast *db, const char *token)
     if (token == NULL || token[0] == '\0' || !token_is_valid(token))
         return HOLDFAST_BAD_ARGUMENT;
     pthread_mutex_lock(&db->lock);
-    /* A token can be set only on a handle that was opened with a token.  holdfast_open checks only
-     * for those handles that it is safe to send a token to the endpoints. */
+    /* Refuse a handle that was opened without a token.  For such a handle, holdfast_open has not
+     * checked that it is safe to send a token to the endpoints. */
     bool had = db->token[0] != '\0';
     if (had) {
         memset(db->token, 0, sizeof(db->token));

@@ -1,9 +1,11 @@
 /* idempotency.c - manages the idempotency keys that make it safe to send a write again.
  *
  * The cluster stores the result of a write under the write's idempotency key, and answers a
- * repeated write with that result.  Stored results take space.  So the library lists the generated
- * keys that it no longer needs in the Idempotency-Done header of a later write.  It lists a key
- * only after every attempt with that key was answered.  Otherwise an attempt that is still in
+ * repeated write with that result.
+ *
+ * Stored results take space.  So the library tells the cluster which of the keys that it has
+ * generated are no longer needed, in the Idempotency-Done header of a later write.  It lists a key
+ * there only after every attempt with that key was answered.  Otherwise an attempt that is still in
  * flight would find no stored result, and would be applied a second time. */
 #include "idempotency.h"
 
@@ -15,9 +17,10 @@
 #include <string.h>
 
 enum {
-    /* A generated idempotency key is kept by the cluster for the call's timeout plus this margin,
-     * unless the write's outcome becomes unknown.  The time is short because a short-lived process
-     * exits before it can tell the cluster to forget its keys. */
+    /* When the library generates an idempotency key, it asks the cluster to keep the key for the
+     * call's timeout plus this margin.  If the write's outcome becomes unknown, it asks for
+     * WINDOW_FULL_S instead.  The margin is small because a short-lived client process exits before
+     * it can tell the cluster to forget its keys. */
     WINDOW_SLACK_S = 5 * 60,
     /* The retention time that the client requests when an idempotency key should be kept as long as
      * possible.  The node caps it at its --idempotency-window. */
@@ -36,7 +39,8 @@ static bool takes_key(const struct request *request)
     static const char *const paths[] = { "/kv",    "/batch",  "/txn",    "/leases", "/locks/",
                                          "/auth/", "/import", "/revert", "/touch" };
     if (begins(request->target, "/leases/") && strcmp(request->method, "POST") == 0)
-        /* A POST below /leases/ is a keepalive, which is safe to repeat without a key. */
+        /* A POST below /leases/ is a keepalive.  It is safe to repeat, so it needs no idempotency
+         * key. */
         return false;
     for (size_t i = 0; i < sizeof(paths) / sizeof(paths[0]); i++)
         if (begins(request->target, paths[i]))
@@ -105,9 +109,9 @@ enum write_key_next idempotency_next_step(struct write_key *key, const struct ho
     return KEY_SEND_WITHOUT;
 }
 
-/* Returns true if `r` is a kind of result that the cluster stores under the write's idempotency
- * key.  A stored result is the outcome of every attempt of the write, including attempts whose
- * response was lost. */
+/* Returns true if `r` settles the outcome of the write, even if the response to an earlier attempt
+ * was lost.  That is so for the kinds of result that the cluster stores under the write's
+ * idempotency key, because all attempts then share that one result. */
 static bool is_final(const struct holdfast_result *r)
 {
     return r->outcome == HOLDFAST_APPLIED || r->error == HOLDFAST_NOT_FOUND ||

@@ -30,9 +30,11 @@ struct write_key {
  * is refused. */
 const char *idempotency_begin(struct holdfast *db, const struct request *request, const char *given,
                               uint32_t timeout_ms, struct write_key *out);
-/* What the retry loop does after an attempt: follow its own rules (KEY_UNDECIDED), repeat the write
- * with the same idempotency key (KEY_SEND_AGAIN), or repeat it without a key because the cluster
- * cannot store more keys (KEY_SEND_WITHOUT). */
+/* What the retry loop does after an attempt to write:
+ *   KEY_UNDECIDED     applies its usual rules for retries
+ *   KEY_SEND_AGAIN    repeats the write with the same idempotency key
+ *   KEY_SEND_WITHOUT  repeats the write without an idempotency key, because the cluster
+ *                     cannot store any more of those keys */
 enum write_key_next { KEY_UNDECIDED, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
 /* Decides whether and how to repeat a write.  Call it after each attempt, with the attempt's result
  * in `r`. */

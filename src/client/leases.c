@@ -1,14 +1,15 @@
 /* leases.c - leases and locks that the library renews in the background.
  *
  * After a successful renewal, a lease is certain to last for its time to live (TTL), counted from
- * the moment when the renewal was *sent*.  One thread renews the lease four times per TTL, and at
- * least once a second if it holds a lock.  The lease counts as lost when only a quarter of the TTL
- * is left, so that the application can stop before another client gets the lock.  A second thread
- * reports the loss, because the renewing thread can block beyond its timeout, for example in a name
- * lookup.
+ * the moment when the renewal was *sent*.  One thread renews the lease four times per TTL.  The
+ * lease of a lock is renewed at least once a second.
+ *
+ * If renewals fail, the lease counts as lost when only a quarter of the TTL is left.  The
+ * application then has time to stop before another client gets the lock.  A second thread reports
+ * the loss, because the renewing thread can block beyond its timeout, for example in a name lookup.
  *
  * Another client can delete a lock's key while the lease is still alive, so each renewal of a lock
- * also checks the key. */
+ * also checks that key. */
 #include <holdfast/arithmetic.h>
 #include <holdfast/client.h>
 #include <holdfast/json_tree.h>
@@ -50,9 +51,9 @@ struct holdfast_lease {
     uint64_t token;
     /* The key that represents the lock in the store.  It is empty for a lease without a lock. */
     struct buffer key;
-    /* The value of fork_generation() when the lease was created.  A different value means that we
-     * are in a forked child.  There the threads `renewer` and `watchdog` do not exist, and `lock`
-     * may stay locked for ever, so the child must not touch any of the three. */
+    /* The value of fork_generation() when the lease was created.  If the current value differs,
+     * this process is a forked child.  A child must not touch `renewer`, `watchdog` or `lock`: the
+     * two threads do not exist there, and the mutex may stay locked for ever. */
     unsigned generation;
     pthread_t renewer, watchdog;
     pthread_mutex_t lock; /* Protects `stopped` and `until_ms`. */
@@ -248,8 +249,8 @@ static bool read_grant(struct holdfast_lease *lease, struct holdfast_result *r)
     return valid;
 }
 
-/* Renews a new lease once, and starts its two threads.  Returns NULL on success, or else an error
- * result. */
+/* Renews a new lease once, and starts two threads: one keeps renewing the lease, and the other
+ * reports if it is lost.  Returns NULL on success, or else an error result. */
 static struct holdfast_result *start_threads(struct holdfast_lease *lease)
 {
     sigset_t all, before;
@@ -281,10 +282,11 @@ static struct holdfast_result *start_threads(struct holdfast_lease *lease)
     return NULL;
 }
 
-/* Starts to renew a lease.  `granted` is the cluster's response to the request for the lease.
- * Takes ownership of `lease` and `granted`.  On success, stores the lease in *out and returns
- * `granted`.  On failure, frees `lease` and returns the error.  If the cluster did grant the lease,
- * it then expires by itself. */
+/* Starts to renew a lease.  `granted` is the cluster's response to the request for the lease, and
+ * may be an error.  Takes ownership of `lease` and `granted`.
+ *
+ * On success, stores `lease` in *out and returns `granted`.  On failure, frees `lease` and returns
+ * the error.  A lease that the cluster has granted is then left to expire. */
 static struct holdfast_result *start_renewing(struct holdfast_lease *lease,
                                               struct holdfast_result *granted,
                                               struct holdfast_lease **out)

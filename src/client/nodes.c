@@ -1,8 +1,9 @@
-/* nodes.c - the nodes that a handle knows, which of them leads, and which to ask next.
+/* nodes.c - tracks the nodes that a client handle knows, which node is the leader, and which node
+ * gets the next request.
  *
- * The endpoints are the nodes that the application passed to holdfast_open, and are never dropped.
- * All other URLs come from responses and are not trusted, so nodes_accept decides whether requests
- * may go there. */
+ * The URLs that the application passed to holdfast_open are called endpoints, and are never
+ * dropped.  All other URLs come from responses and are not trusted, so nodes_accept decides whether
+ * requests may be sent to them. */
 #include "nodes.h"
 
 #include <stdio.h>
@@ -241,8 +242,8 @@ bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
         return true;
     if (nodes->only_endpoints)
         return false;
-    /* A loopback URL from a remote node refers to that node's machine.  Using the URL here would
-     * send the request to whatever listens on our own machine. */
+    /* If a node on another machine names a loopback URL, it means its own machine.  Reject such a
+     * URL, because our request would go to whatever listens on our machine instead. */
     bool elsewhere = url_is_loopback(out) && !url_is_loopback(from);
     return !elsewhere && nodes_may_send(nodes, out, why);
 }

@@ -44,8 +44,8 @@ bool url_parse(const char *text, size_t size, const char *before, char out[HOLDF
                char why[HOLDFAST_MESSAGE_MAX]);
 bool url_is_https(const char *url);
 /* Fills `nodes` from the list of endpoints.  If `tls` is true, the default scheme is https.  The
- * caller must already have set the two boolean fields of `nodes`.  On failure, returns false with a
- * message in `why`. */
+ * caller must already have set nodes->only_endpoints and nodes->protect_token.  On failure, returns
+ * false with a message in `why`. */
 bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
                 char why[HOLDFAST_MESSAGE_MAX]);
 /* Returns false, with a message in `why`, if a request to `url` would send the token to another
@@ -72,9 +72,9 @@ struct round {
     uint32_t n_asked;
 };
 void round_add(struct round *round, const char *url);
-/* Writes to `out` the URL of the next node that this pass over the nodes has not asked yet, or
- * returns false if there is none.  The leader comes first if `leader_first` is true, then the node
- * that answered last.  Nodes that failed recently come last. */
+/* Writes to `out` the URL of the next node to ask, skipping the nodes that are already in `round`.
+ * Returns false if no node is left.  The leader comes first if `leader_first` is true, then the
+ * node that answered most recently.  Nodes that failed recently come last. */
 bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leader_first,
                 uint64_t now_ms, char out[HOLDFAST_URL_MAX]);
 uint32_t nodes_count(const struct nodes *nodes);

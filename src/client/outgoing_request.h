@@ -20,8 +20,8 @@ struct cancel {
 struct request {
     const char *method;
     const char *target; /* The path and the query, already percent-encoded. */
-    /* The body's content type, or NULL if the request has no body.  A POST is then sent with an
-     * empty body. */
+    /* The body's content type, or NULL if the request has no body.  With NULL, a POST is sent with
+     * an empty body. */
     const char *content_type;
     struct holdfast_bytes body;
     /* True if the request changes data.  Once it may have arrived, it must not be sent again
@@ -29,8 +29,8 @@ struct request {
     bool is_write;
     /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
     bool takes_timeout;
-    /* True if the caller wants the response as it is.  It need not be JSON, and an error response
-     * is returned instead of being retried on another node. */
+    /* True if the caller wants the raw response.  The body then need not be JSON, and an error
+     * response is returned to the caller instead of causing a retry on another node. */
     bool is_document;
     bool wants_leader;
     bool any_node;  /* True if even a node without a leader can serve the request. */

@@ -97,7 +97,8 @@ static struct holdfast_result *refuse_key(struct holdfast_bytes key)
 }
 
 /* Returns the error for a write whose prefix is empty or too long.  For an empty prefix, the
- * message recommends `for_all_keys`, the explicit way to change every key. */
+ * message tells the user how to change every key explicitly.  `for_all_keys` names the function or
+ * struct member to recommend. */
 static struct holdfast_result *refuse_prefix(struct holdfast_bytes prefix, const char *for_all_keys)
 {
     char why[HOLDFAST_MESSAGE_MAX];
@@ -283,8 +284,8 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
     if (all.descending)
         param_add(&target, "order=desc");
     struct holdfast_result *result = finish_read(db, &target, &c, RESPONSE_LIST);
-    /* The node returns text prefixes and base64 prefixes in two separate arrays.  Sort them into
-     * one order. */
+    /* The node returns the prefixes in two arrays, one as text and one in base64.
+     * `result->prefixes` holds the contents of both arrays, so it must be sorted again. */
     if (result->n_prefixes > 1)
         qsort((void *)result->prefixes, result->n_prefixes, sizeof(*result->prefixes),
               all.descending ? descending : ascending);
@@ -375,8 +376,9 @@ static bool json_op_reads(const cJSON *op)
     return type != NULL && (strcmp(type, "get") == 0 || strcmp(type, "list") == 0);
 }
 
-/* Returns true for a delete_prefix or a pop with an empty prefix, which matches every key.  cJSON
- * ends a string at a NUL, so a prefix that begins with a NUL looks empty too. */
+/* Returns true if the operation is a delete_prefix or a pop, and its prefix is empty and so matches
+ * every key.  It also returns true if the prefix begins with a NUL, because cJSON ends a string
+ * there. */
 static bool json_op_may_delete_any_key(const cJSON *op)
 {
     const char *type = tree_text(op, "type"), *prefix = tree_text(op, "prefix");
@@ -453,9 +455,9 @@ static bool takes_extras(const struct holdfast_op *op)
 
 static void add_extras(struct buffer *body, const struct holdfast_op_extras *extras)
 {
-    /* A pop with `to` marks a queue item as taken, and a pop without `to` deletes the item.  So
-     * send `to` even if it is empty.  The node then refuses the request instead of deleting the
-     * item. */
+    /* Send `to` even if it is empty, so that the node refuses the request.  Leaving it out would
+     * change the meaning of a pop: with `to`, a pop only marks a queue item as taken, but without
+     * `to` it deletes the item. */
     if (extras->to.data != NULL)
         buffer_json_bytes(body, "to", extras->to);
     if (extras->min != NULL)
@@ -647,8 +649,8 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
     struct request request = { .method = "GET",
                                .is_document = is_document,
                                .any_node = strncmp(path, "/cluster/", 9) != 0 };
-    /* These paths read replicated data, so the node waits for a leader and needs to know our
-     * timeout. */
+    /* For these paths the server reads replicated data, and may have to wait for a leader.  So tell
+     * the server how long this call will wait. */
     request.takes_timeout = strncmp(path, "/auth/", 6) == 0 || strncmp(path, "/leases", 7) == 0 ||
                             strcmp(path, "/health") == 0;
     buffer_text(&target, path);

@@ -1,4 +1,4 @@
-/* requests.h - the helpers with which the public functions run their requests. */
+/* requests.h - internal helpers that the client library's public functions use to run requests. */
 #ifndef CLIENT_REQUESTS_H
 #define CLIENT_REQUESTS_H
 

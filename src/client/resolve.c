@@ -1,9 +1,9 @@
 /* resolve.c - looks up a node's host name for libcurl, before the timeouts of a request begin.
  *
- * libcurl's own lookup has two faults for us.  First, it counts as part of connecting.  When the
- * connect timeout passes, libcurl still waits for the resolver and then discards the answer, so
- * with a dead first name server every attempt would fail.  Second, libcurl caches addresses for a
- * minute, during which a node that has moved cannot be reached. */
+ * We avoid libcurl's own lookup for two reasons.  First, libcurl counts the lookup toward the
+ * connect timeout, and discards an answer that arrives later (although it still waits for that
+ * answer).  So if the first name server is dead, every attempt to connect would fail.  Second,
+ * libcurl caches addresses for a minute, during which a node that has moved cannot be reached. */
 #include <holdfast/client.h>
 
 #include <arpa/inet.h>

@@ -1,6 +1,7 @@
 /* resolve.h - looks up a node's host name on behalf of libcurl.
  *
- * `node` is always a base URL from url_parse, and the returned lists are for CURLOPT_RESOLVE. */
+ * In all functions, the argument `node` is a node's base URL, as url_parse produces it.  The
+ * returned lists are values for the option CURLOPT_RESOLVE. */
 #ifndef CLIENT_RESOLVE_H
 #define CLIENT_RESOLVE_H
 

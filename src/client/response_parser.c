@@ -176,8 +176,8 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
     r->code = result_text(result, code);
     r->hint = read_text(result, error, "hint");
     *retryable = tree_is_true(error, "retryable");
-    /* After a failed condition, the error reports the key's actual revision and which operation
-     * failed. */
+    /* If a condition of the request failed, the error object gives the key's actual revision and
+     * the index of the failed operation. */
     uint64_t failed_op;
     if (!read_number(error, "revision", &r->revision))
         read_number(json, "revision", &r->revision);

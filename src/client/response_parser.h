@@ -43,8 +43,9 @@ enum response_kind {
     RESPONSE_STATUS,
     RESPONSE_INFO,
 };
-/* Fills the members of a successful result from its JSON body.  If a required member is missing or
- * malformed, the result's error becomes HOLDFAST_BROKEN_ANSWER. */
+/* Parses the JSON body of a successful response, and fills in the fields of `result`.  If a
+ * required JSON member is missing or malformed, the result's error becomes
+ * HOLDFAST_BROKEN_ANSWER. */
 void response_fill(struct result *result, enum response_kind kind);
 
 #endif

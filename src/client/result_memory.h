@@ -25,11 +25,11 @@ const char *result_copy(struct result *result, const void *data, size_t size);
 /* Copies a string into memory that the result owns.  Returns "" if `text` is NULL or memory ran
  * out. */
 const char *result_text(struct result *result, const char *text);
-/* Sets the result's `error`, and formats its `message`. */
 void result_error(struct result *result, enum holdfast_error error, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-/* Prepares `result` for another attempt: moves its contents to `before`, and leaves it blank except
- * for the count of attempts.  Call result_prefer_response after the attempt. */
+/* Prepares `result` for another attempt of the request.  Moves the contents of `result` to
+ * `before`, and clears everything in `result` except the count of attempts.  Call
+ * result_prefer_response after the new attempt. */
 void result_save(struct result *result, struct result *before);
 /* Compares the results of two attempts, keeps the more informative one in `result`, and frees the
  * other.  `before` is the earlier result, from result_save.  For example, the response "no leader"

@@ -4,9 +4,10 @@
  * the rounds.  The central rule is that a write that may have been applied is not sent again,
  * unless it has an idempotency key.
  *
- * A node that is suspended, or that has no leader, would hold a write until the deadline, and leave
- * its outcome unknown.  So if there are other nodes to choose from, a node that has not served
- * lately is first asked whether it is ready (GET /readyz). */
+ * A node that is suspended, or that has no leader, would leave a write unanswered until the
+ * deadline.  The write's outcome would then be unknown.  So before the library sends a request to a
+ * node that has not served one recently, it asks whether the node is ready (GET /readyz).  It skips
+ * that check if there is no other node to choose. */
 #include "retry.h"
 
 #include "buffer.h"
@@ -46,9 +47,10 @@ enum {
     /* Each failed pass over the nodes doubles the pause before the next pass, and the timeout of a
      * readiness check.  They are doubled at most this many times. */
     DOUBLINGS_MAX = 5,
-    /* An attempt to reach one node normally gets only a share of the call's remaining time, and
-     * connecting gets a smaller share.  Each limit applies only if the share exceeds its value
-     * here, because even a healthy node might need that long. */
+    /* One attempt to ask a node normally gets only half of the call's remaining time, and
+     * connecting gets only a quarter.  These two constants are the minimums for those shares.  A
+     * share that does not exceed its minimum is not enforced, because even a healthy node might
+     * need that long. */
     ATTEMPT_SHARE_MIN_MS = 300,
     CONNECT_SHARE_MIN_MS = 200,
     /* A call does not refresh the list of members unless it has more than this time left. */
@@ -78,18 +80,18 @@ struct call {
      * free. */
     char next[HOLDFAST_URL_MAX];
     uint32_t wait_ms; /* The pause that an overloaded node asked for in its Retry-After header. */
-    /* How many nodes failed because of TLS in this round.  If all did, the call gives up, because
-     * waiting does not repair a certificate. */
+    /* How many nodes have failed because of TLS in the current pass over the nodes.  If all did,
+     * the call gives up, because waiting does not repair a certificate. */
     unsigned untrusted;
 };
 
 enum verdict { CALL_DONE, CALL_TRY_NEXT };
 
-/* Extends the deadline by the time that a name lookup took, but only during the first pass over the
- * nodes.  Otherwise one dead name server could use up the whole default timeout.
+/* Extends the call's deadline by the time that a DNS lookup took, so that one dead name server
+ * cannot use up the whole default timeout.  This is done only during the first pass over the nodes.
  *
- * Once a write may have been applied, the deadline no longer moves, because a retry must arrive
- * before the cluster forgets the idempotency key. */
+ * The deadline also stays fixed once an attempt of a write may have been applied.  A retry must
+ * then arrive before the cluster forgets the write's idempotency key. */
 static void exclude_lookup(struct call *call, uint64_t lookup_ms)
 {
     if (call->rounds > 0 || call->key.outcome_unknown)
@@ -278,9 +280,9 @@ static bool has_single_node(struct call *call)
 static bool accepts_unready_node(const struct call *call, uint64_t now)
 {
     const struct request *request = call->request;
-    /* The third condition is for requests that take no ?timeout= parameter.  Even a node without a
-     * leader answers those at once.  So an unready node is cheap to try, once the first round over
-     * all nodes has failed. */
+    /* A node without a leader answers a request at once if the request takes no ?timeout=
+     * parameter.  So trying an unready node costs little for those requests, and we do it once the
+     * first round over all nodes has failed. */
     return request->any_node || now >= call->last_resort_ms ||
            (!request->takes_timeout && call->rounds > 0);
 }
@@ -323,7 +325,8 @@ static void ask_ready(struct call *call, const char *node, uint64_t now, struct 
 {
     static const struct request ready = { .method = "GET", .target = "/readyz" };
     uint32_t remaining = (uint32_t)(call->deadline_ms - now);
-    /* The check should cost only a small part of the call's time, and never more than half. */
+    /* This readiness check should take only a small part of the call's remaining time, and never
+     * more than half. */
     uint64_t tenth = remaining / 10;
     uint32_t timeout = (uint32_t)min_u64(max_u64(tenth, CHECK_MIN_MS), CHECK_MAX_MS);
     /* Double the timeout in each round, because all nodes may be slow or far away. */
@@ -335,8 +338,8 @@ static void ask_ready(struct call *call, const char *node, uint64_t now, struct 
     buffer_free(&out->body);
 }
 
-/* Asks the node whether it is ready, and returns true if the request should be sent to it.
- * Otherwise the result records why the node was skipped. */
+/* Asks `node` whether it is ready, and returns true if the request should be sent to it.  Otherwise
+ * `call->result` records why the node was skipped. */
 static bool check_node(struct call *call, const char *node, uint64_t now)
 {
     struct exchange exchange;
@@ -396,9 +399,9 @@ static uint32_t random_below(uint32_t n)
     return x % n;
 }
 
-/* Sleeps before the next pass over the nodes, and resets the state of the pass.  The pause grows
- * exponentially, and half of it is random.  Returns false, without sleeping, if the pause would
- * reach the deadline. */
+/* Sleeps before the call tries all nodes once more, and resets the record of which nodes were
+ * tried.  The pause grows exponentially with each pass over the nodes, and half of the pause is
+ * random.  Returns false, without sleeping, if the pause would reach the call's deadline. */
 static bool back_off(struct call *call)
 {
     uint32_t max_ms =
@@ -436,8 +439,8 @@ static bool choose_node(struct call *call, char node[HOLDFAST_URL_MAX])
         memcpy(node, call->next, HOLDFAST_URL_MAX);
         return true;
     }
-    /* An overloaded node has asked for a pause.  Wait before any further attempt, because the other
-     * nodes would only forward a write to the same leader. */
+    /* An overloaded node has asked this client to wait.  Wait even before trying another node,
+     * because that node would only forward a write to the same leader. */
     if (call->wait_ms > 0 && !back_off(call))
         return false;
     for (;;) {

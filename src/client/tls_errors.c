@@ -210,8 +210,8 @@ bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode c
                          "compare MinProtocol and MaxProtocol in this machine's openssl.cnf with "
                          "the node's --tls-min-version",
                          "%s accepts no version of TLS that this machine allows", node);
-    /* No CA file was configured, so the missing file is the system's list of certificate
-     * authorities. */
+    /* If the caller configured no CA file, the file that curl could not load must be the system's
+     * default list of certificate authorities. */
     if (code == CURLE_SSL_CACERT_BADFILE && db->cacert == NULL)
         return explain_untrusted(node, out);
     if (code == CURLE_SSL_CERTPROBLEM || code == CURLE_SSL_CACERT_BADFILE) {

@@ -1,4 +1,5 @@
-/* tls_errors.h - checks and applies a handle's credentials, and explains why TLS has failed. */
+/* tls_errors.h - checks the client's token and TLS files, passes the TLS settings to libcurl, and
+ * explains TLS failures. */
 #ifndef CLIENT_TLS_ERRORS_H
 #define CLIENT_TLS_ERRORS_H
 

@@ -33,12 +33,12 @@ enum {
 
 struct watching {
     const struct holdfast_watch *watch;
-    /* The first revision that has not been received completely, where the watch resumes.  If it is
-     * 0, the watch starts with the node's next new revision. */
+    /* The revision at which the watch resumes: the first one that has not been received completely.
+     * 0 means that the watch starts with the next change that the server makes. */
     uint64_t next;
-    /* The id of the cluster history in which `next` is a revision, or 0 if it is not known.  A
-     * rebuilt cluster reuses revision numbers, but has a different id.  We send the id when
-     * resuming, so that a rebuilt cluster refuses the watch. */
+    /* An id that the cluster has sent along with its revisions, or 0 if it is not known.  A rebuilt
+     * cluster reuses revision numbers, but has a different id.  We send the id when resuming the
+     * watch at `next`, so that a rebuilt cluster refuses the watch. */
     uint64_t timeline;
     /* True once the initial listing of the existing keys has been delivered, or if the application
      * did not ask for that listing. */

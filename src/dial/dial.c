@@ -49,8 +49,8 @@ struct dial {
     struct lookup *lookup;
     /* True once the name lookup has ended, so that `attempts` will not grow any more. */
     bool resolved;
-    /* One slot is for the address that worked last time, and the others are for the addresses that
-     * the lookup finds. */
+    /* The connection attempts, one for each IP address.  There is room for the address that worked
+     * last time, and for the addresses that the name lookup finds. */
     struct attempt attempts[1 + ADDRESSES_MAX];
     unsigned n_attempts, n_started, n_pending;
     /* This timer starts the next connection attempt if the current one is still pending after
@@ -133,8 +133,9 @@ static void add_attempt(struct dial *dial, const struct socket_address *address)
 }
 
 /* Adds a connection attempt for each address that the DNS lookup has found.  The order is rotated
- * so that the address of the previous connection (the hint) comes last.  If that address worked
- * last time, it has already been tried.  If it did not work, the others are more promising. */
+ * so that the address of the previous connection (the hint) comes last.  If the previous connection
+ * worked, its address was already tried before the lookup.  If it failed, the other addresses are
+ * more promising. */
 static void add_found(struct dial *dial, const struct query *query)
 {
     unsigned first = 0;
@@ -143,9 +144,10 @@ static void add_found(struct dial *dial, const struct query *query)
             first = i + 1;
     for (unsigned i = 0; i < query->n; i++) {
         const struct socket_address *address = &query->found[(first + i) % query->n];
-        /* The hinted address, which worked last time, was already tried before the lookup.  Skip it
-         * if that attempt is still pending.  Otherwise try it again, because the lookup may have
-         * been slow, and the address may work by now. */
+        /* The hinted address is the one that worked last time.  A connection to it was already
+         * started before the name lookup.  Skip the address if that attempt is still pending.  If
+         * the attempt has failed, try again, because the lookup may have taken long enough for the
+         * address to work by now. */
         if (!is_hinted(dial, address) || dial->n_pending == 0)
             add_attempt(dial, address);
     }
@@ -200,8 +202,8 @@ static bool start_attempt(struct dial *dial, struct attempt *attempt)
     const struct sockaddr *remote = (const struct sockaddr *)&attempt->remote.storage;
     struct timeval timeout = { dial->timeout_ms / 1000, dial->timeout_ms % 1000 * 1000 };
     int fd = socket(remote->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    /* Limit segments to the size that every host must accept (RFC 9293, section 3.7.1).  They then
-     * also pass a link whose MTU is misconfigured. */
+    /* Limit TCP segments to the size that every host must accept (RFC 9293, section 3.7.1).
+     * Segments this small also get through a link whose MTU is misconfigured. */
     if (fd >= 0 && !dial->full_segments)
         (void)setsockopt(fd, IPPROTO_TCP, TCP_MAXSEG, &(int){ SAFE_SEGMENT }, sizeof(int));
     if (fd < 0 || (connect(fd, remote, attempt->remote.size) != 0 && errno != EINPROGRESS)) {
@@ -220,8 +222,9 @@ static bool start_attempt(struct dial *dial, struct attempt *attempt)
     return true;
 }
 
-/* Starts an attempt on the next address.  If no address is left, starts the name lookup.  If the
- * lookup has ended too and no attempt is pending, reports the failure and frees the dial. */
+/* Starts connecting to the next known address.  If no address is left and the host name is not
+ * resolved yet, starts the name lookup.  If the name is already resolved and all connection
+ * attempts have failed, reports the failure and frees `dial`. */
 static void advance(struct dial *dial)
 {
     struct timeval delay = { .tv_usec = ATTEMPT_DELAY_MS * 1000 };

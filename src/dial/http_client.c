@@ -201,9 +201,9 @@ static void on_dialed(void *arg, const struct dial_result *result)
         send_request(client);
 }
 
-/* Handles a timeout or an invalid address.  For an invalid address, http_client_start activates the
- * timer with EV_READ.  The caller's callback then runs from the event loop, as it does for any
- * other failure. */
+/* Fails the request after a timeout, or because its address is invalid.  http_client_start does not
+ * report an invalid address directly, but activates this timer with EV_READ.  That way the user's
+ * callback runs from the event loop, as it does for any other failure. */
 static void on_timer(evutil_socket_t fd, short what, void *arg)
 {
     (void)fd;

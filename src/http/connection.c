@@ -205,8 +205,9 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         return;
     }
     event_del(connection->readable);
-    /* The connection may already be queued for its turn to read, because a timeout can re-enable
-     * the `readable` event while the connection is in the queue. */
+    /* Connections of unverified senders ("strangers") wait in a queue for their turn to read.  This
+     * connection may be in that queue already, because a timeout can re-enable the `readable` event
+     * while the connection waits there. */
     if (connection->stranger.is_waiting)
         return;
     connection->queued_ms = connection->server->now_ms;
@@ -238,17 +239,18 @@ void connection_admit(struct connection *connection)
     bufferevent_priority_set(connection->bev, server->priority);
 }
 
-/* Add our own read event before disabling the bufferevent's.  The socket then stays in the epoll
- * set, which saves removing it and adding it again. */
+/* The connection reads its socket through its own event, `readable`, and not through the
+ * bufferevent.  Add `readable` before disabling the bufferevent's reading.  The socket then stays
+ * in the epoll set, which saves removing it and adding it again. */
 void connection_resume_reading(struct connection *connection)
 {
     event_add(connection->readable, NULL);
     bufferevent_disable(connection->bev, EV_READ);
 }
 
-/* evhttp's write callback is deliberately not installed.  With TLS, libevent defers write
- * callbacks, so one for the previous response could arrive late and make evhttp end the new
- * request. */
+/* Sets evhttp's callbacks on the connection, but deliberately not its write callback.  With TLS,
+ * libevent defers write callbacks.  A callback for the previous response could thus arrive late,
+ * and make evhttp end the new request. */
 void connection_let_evhttp_read(struct connection *connection, bool allowed)
 {
     const struct evhttp_callbacks *evhttp = &connection->evhttp;
@@ -353,8 +355,8 @@ static void on_evhttp_close(struct evhttp_connection *evcon, void *arg)
         request->connection = NULL;
         if (request->answered)
             request->ev = NULL;
-        /* If the request is still unanswered, its handler may go on reading it.  So take ownership
-         * of the request, to keep evhttp from freeing it. */
+        /* If the request is still unanswered, its handler may go on reading it.  In that case the
+         * `else` branch takes ownership of the request, to keep evhttp from freeing it. */
         else
             evhttp_request_own(request->ev);
     }

@@ -7,10 +7,12 @@
 /* Request bodies and responses up to this size do not count against the memory limit,
  * config.buffered_max. */
 enum { SMALL_BODY_MAX = 16 * 1024 };
-/* A new connection is not trusted until it has sent its first request, and must wait in a queue for
- * each socket read (stranger_queue.h).  During its first STEPS_TO_PROVE reads, that wait does not
- * count as idle time, so a long queue cannot get the connection evicted.  A member needs three
- * reads for its TLS handshake and first request, or a few more if the packets arrive one by one. */
+/* A new connection that uses TLS or the raft port is not trusted at first, and must wait in a queue
+ * for each socket read (stranger_queue.h).  For its first STEPS_TO_PROVE reads, the wait does not
+ * count as idle time, so a long queue cannot get the connection evicted.
+ *
+ * A cluster member needs three reads for its TLS handshake and first request, or a few more if the
+ * packets arrive one by one. */
 enum { STEPS_TO_PROVE = 8 };
 
 /* Stops accepting new connections until an open one ends or the server's periodic timer fires.
@@ -38,8 +40,9 @@ void connection_step(void *connection);
  * priority. */
 void connection_admit(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
-/* Switches evhttp's read callback on or off.  Switch it on only after the head of the request has
- * been validated. */
+/* Allows or forbids libevent's HTTP parser (evhttp) to read the connection's input, by setting or
+ * clearing its read callback.  Allow it only after the request line and headers have been
+ * validated. */
 void connection_let_evhttp_read(struct connection *connection, bool allowed);
 /* Makes the connection read its socket again.  Reading is suspended while a request is handled and
  * answered. */

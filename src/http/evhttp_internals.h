@@ -24,9 +24,10 @@ struct accept_callback {
 };
 
 /* Returns the callback through which evhttp receives accepted sockets.  libevent has no getter for
- * it, so this function reads the first fields of the private struct evconnlistener.  It also sets
- * the listener's error callback to `on_error`, and checks the struct's layout by finding that
- * pointer in the expected field. */
+ * that callback, so this function reads it from the private struct evconnlistener.
+ *
+ * The function also sets the listener's error callback to `on_error`.  It then verifies the assumed
+ * layout of the struct by checking that `on_error` appears in the expected field. */
 static inline struct accept_callback evhttp_internals_accept(struct evconnlistener *listener,
                                                              evconnlistener_errorcb on_error)
 {

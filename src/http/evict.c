@@ -1,11 +1,11 @@
 /* evict.c - enforces the limits on connections and buffered bytes by closing connections.
  *
- * Small request bodies and responses are not counted, because the limit on connections bounds their
- * memory.  Larger ones count against a budget of bytes.
+ * Only large request bodies and responses count against the limit on bytes.  The memory for small
+ * ones is already bounded by the limit on connections.
  *
- * Eviction first picks a client, and then its connections.  The budget (budget.h) names the
- * "victim", the client that holds the most connections or bytes.  Clients that hold nearly as much
- * can lose connections too.  `enum stage` gives the order in which connections are closed.
+ * To make room, the server first picks a "victim": the client that holds the most connections or
+ * bytes (budget.h).  It then closes that client's connections, in the order given by `enum stage`.
+ * Clients that hold nearly as much as the victim can lose connections too.
  * docs/internals/FAIRNESS.md has the rules. */
 #include "evict.h"
 
@@ -19,7 +19,8 @@
 #include <sys/param.h>
 
 enum {
-    /* One eviction closes about a sixteenth of the connection limit at most. */
+    /* When the server closes connections to make room for new ones, it closes at most about
+     * connections_max / EVICT_FRACTION at a time. */
     EVICT_FRACTION = 16,
     /* An IP address counts as flooding the server once it has this many unauthenticated
      * connections.  Some of them may then be closed before they have had the usual time to
@@ -27,17 +28,20 @@ enum {
     FLOOD_MIN = 8,
     QUIET_MS = 10 * 1000,
     QUIET_REQUESTS = 10 * 1000,
-    /* Freed memory is returned to the system after a burst only if the burst used at least this
-     * much. */
+    /* After a burst of client traffic, freed memory is returned to the operating system only if the
+     * buffers peaked at this size or more. */
     TRIM_BYTES = 8 * 1024 * 1024,
-    /* A burst counts as over when the memory in use has fallen to a quarter of its peak. */
+    /* A burst of memory use counts as over when the memory in use has fallen to a quarter of its
+     * peak. */
     TRIM_RATIO = 4,
 };
 
 /* Returns the idle time of a stranger, a connection that is not yet trusted (stranger_queue.h).  A
  * stranger counts as idle for its whole age, so that it cannot avoid eviction by sending bytes.
- * The exception is time spent waiting in our queue for its first reads.  Otherwise, during a flood
- * of connections, a real member's connection could be evicted before we have read from it. */
+ *
+ * But a stranger must wait in a queue for each socket read, and for its first STEPS_TO_PROVE reads
+ * that wait does not count.  Otherwise, during a flood of connections, a real member's connection
+ * could be evicted before we have read from it. */
 static uint64_t stranger_idle_ms(const struct connection *c)
 {
     bool awaits_first_steps = c->stranger.is_waiting && c->steps < STEPS_TO_PROVE;
@@ -60,7 +64,8 @@ static void record_overload(struct http_server *server, enum overload limit)
         overload_record(limit);
 }
 
-/* The kinds of connections that eviction closes, in the order in which it tries them. */
+/* To free resources, the server evicts (closes) connections.  These are the kinds of connections,
+ * in the order in which it tries to close them. */
 enum stage {
     IDLE, /* Connections of clients that have made no progress for `evict_after_ms`. */
     /* Connections that are transferring a request or a response, and HTTP/2 connections.  They are
@@ -70,8 +75,8 @@ enum stage {
      * client can resume on this node or another. */
     STREAMING,
     TRUSTED, /* Idle connections of cluster members. */
-    /* Connections whose request has waited long for the handler.  The handler is asked to answer
-     * early. */
+    /* Connections whose request has been with the handler for a long time.  The server asks the
+     * handler to answer the request early, so that the connection can close. */
     WAITING,
     /* All other connections.  They close after their next response, so that new clients do not wait
      * in the listen backlog for ever. */
@@ -79,8 +84,7 @@ enum stage {
 };
 
 struct need {
-    /* The client whose connections are to be closed.  Other clients that hold nearly as much of the
-     * exhausted resource lose connections too. */
+    /* The resource that has run out: connections or buffer memory. */
     enum overload limit;
     /* The client whose connections are to be closed.  Connections of other clients that hold nearly
      * as much of the limited resource may be closed as well. */
@@ -91,9 +95,9 @@ struct need {
     const struct connection *except;
 };
 
-/* Returns true if `c` is worth evicting.  Closing it must free the resource that has run out.  It
- * must also belong to the client chosen for eviction (`need->victim`), or to a client that uses
- * nearly as much of the resource. */
+/* Returns true if the connection `c` is worth evicting, which takes two things.  Closing `c` must
+ * free the resource that has run out.  And `c` must belong to the client chosen for eviction
+ * (`need->victim`), or to a client that uses nearly as much of the resource. */
 static bool would_help(const struct connection *c, const struct need *need)
 {
     const struct budget_victim *victim = &need->victim;
@@ -109,9 +113,9 @@ static bool would_help(const struct connection *c, const struct need *need)
     return budget_held(budget, c->client) >= victim->held - victim_loses;
 }
 
-/* Scores a connection as a candidate for eviction in the given `stage`.  A connection with the
- * score 0 is not closed.  evict() closes the connections whose score exceeds half of the highest
- * score, oldest first. */
+/* Scores a connection as a candidate for eviction.  `stage` is the kind of connection that evict()
+ * is currently trying to close.  evict() closes the connections whose score exceeds half of the
+ * highest score, oldest first.  A connection with the score 0 is never closed. */
 static uint64_t score_of(const struct connection *c, const struct need *need, enum stage stage)
 {
     uint64_t idle = idle_ms(c) >= c->server->config.evict_after_ms ? idle_ms(c) : 0;
@@ -146,8 +150,8 @@ static bool evict_connection(struct connection *c, enum stage stage)
     return true;
 }
 
-/* Evicts up to `need.n` connections of the kind that `stage` names.  Returns false if there is no
- * such connection. */
+/* Closes connections of the kind that `stage` names: at most `need.n` of them or, if that is 0,
+ * until the memory in use is back within its budget.  Returns false if no connection qualifies. */
 static bool evict(struct http_server *server, struct need need, enum stage stage)
 {
     uint64_t highest = 0;
@@ -176,9 +180,10 @@ static bool evict(struct http_server *server, struct need need, enum stage stage
 /* Closes the oldest connections of an IP address that floods the server with unauthenticated
  * connections, without waiting until they are idle.  Returns false if there is no such flood.
  *
- * The function acts only while authenticated clients are connected.  Those clients may hold seven
- * eighths of the connection slots.  If each flooding connection could stay for `evict_after_ms`,
- * one address could fill the remaining slots and keep the listen backlog full.
+ * The function acts only while authenticated clients are connected, because those clients may hold
+ * seven eighths of the connection slots.  If the flooding connections got the usual grace period
+ * (`evict_after_ms`), one address could fill the few remaining slots.  New clients would then be
+ * stuck in a full listen backlog.
  *
  * The newer half of the address's connections stay open, because they may be about to present a
  * token. */
@@ -210,20 +215,21 @@ void evict_for_connections(struct http_server *server)
     struct need need = { .limit = OVERLOAD_CONNECTIONS,
                          .victim = budget_victim(&server->connection_budget),
                          .n = server->config.connections_max / EVICT_FRACTION + 1 };
-    /* We cannot know how many clients are waiting in the listen backlog, so treat the excess over
-     * the connection limit as infinite. */
+    /* `excess` says how many connections must be closed.  We cannot know how many clients are
+     * waiting in the listen backlog, so set it to infinite. */
     need.victim.excess = UINT64_MAX;
     if (evict(server, need, IDLE) || evict_flood(server, need) || evict(server, need, STREAMING))
         return;
-    /* Never close a cluster member's connection while there are strangers, which are connections
-     * that are not yet trusted.  The strangers will soon count as idle, and can be closed
+    /* Never close a cluster member's connection while there are strangers (connections that are not
+     * yet trusted).  The strangers' connections will soon count as idle, and can then be closed
      * instead. */
     if (!has_strangers(server) && evict(server, need, TRUSTED))
         return;
     if (server->config.cancel != NULL)
         evict(server, need, WAITING);
-    /* Closing busy connections is the last resort.  Wait twice `evict_after_ms`, so that the other
-     * connections have had time to become idle, or to have their requests cancelled. */
+    /* Closing busy connections is the last resort.  Do it only after the server has been unable to
+     * accept connections for twice `evict_after_ms`.  That gives the gentler steps above time to
+     * work: connections may become idle, or have their requests cancelled. */
     uint64_t patience_ms = 2 * (uint64_t)server->config.evict_after_ms;
     if (server->config.client_of != NULL && server->now_ms - server->paused_ms >= patience_ms) {
         server->paused_ms = server->now_ms;
@@ -257,10 +263,10 @@ void evict_overdraft(struct http_server *server)
     }
 }
 
-/* Returns true if a period of QUIET_MS has just ended and had only a few requests, but at least
- * one.  That is a good time to return free memory to the system.  Even a small request, such as a
- * delete of many keys, can leave much free memory behind, and a quiet server will not need it again
- * soon. */
+/* Returns true if a period of QUIET_MS has just ended, in which there were only a few requests.
+ * That is a good time to return free memory to the system, because a quiet server will not need it
+ * again soon.  A period without any request does not count, but one request is enough: even a small
+ * request, such as a delete of many keys, can leave much free memory behind. */
 static bool was_quiet(struct http_server *server)
 {
     uint64_t requests = server->stats.requests - server->period_requests;
@@ -271,11 +277,12 @@ static bool was_quiet(struct http_server *server)
     return requests > 0 && requests < QUIET_REQUESTS;
 }
 
-/* Returns free heap memory to the system.  The C library would keep that memory for reuse, and
- * after a burst of requests it can amount to `buffered_max`.
+/* Returns free heap memory to the system.  Otherwise the C library would keep that memory for
+ * reuse, and after a burst of requests it can be as much as `buffered_max`.
  *
- * The estimate `used` counts a small buffer for each open connection.  That way it also falls when
- * thousands of connections close long after the last large response. */
+ * A burst counts as over when the estimate `used` has fallen well below its peak.  `used` includes
+ * a small buffer for each open connection, so that the closing of thousands of connections also
+ * triggers a trim. */
 void evict_trim(struct http_server *server)
 {
     size_t used = server->buffered + (size_t)server->stats.connections_open * SMALL_BODY_MAX;

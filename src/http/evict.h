@@ -11,9 +11,10 @@ void evict_for_connections(struct http_server *server);
 /* Returns true if `connection` may buffer `bytes` more within the memory limit.  To make room, it
  * may close other connections that are idle. */
 bool evict_for_bytes(struct connection *connection, size_t bytes);
-/* Clients with few buffered bytes may exceed the memory limit for a while (budget.h).  This
- * function brings the total back to the limit, by closing connections of the clients that hold the
- * most.  It may free any connection, so call it directly from the event loop. */
+/* The total of buffered bytes may exceed the memory limit for a while, because clients that hold
+ * few bytes are still served (budget.h).  This function brings the total back to the limit, by
+ * closing connections of the clients that hold the most.  It may free any connection, so call it
+ * directly from the event loop. */
 void evict_overdraft(struct http_server *server);
 /* Returns free heap memory to the system after a burst of large requests, or after a quiet period.
  * Call it at each timer tick. */

@@ -72,8 +72,9 @@ void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
         hand_over(server, fd, address, size, server->config.tls != NULL);
         return;
     }
-    /* A socket that still waits for its first byte is not a connection yet, so it cannot be
-     * evicted.  At the connection limit, therefore, turn all waiting sockets into connections. */
+    /* A socket that still waits for its first byte has no struct connection yet, and the server can
+     * evict only connections to make room.  So at the connection limit, turn all waiting sockets
+     * into connections now. */
     if (server->stats.connections_open + server->n_silent >= server->config.connections_max)
         choose_all_protocols(server);
     struct silent_socket *silent = memory_new(sizeof *silent);

@@ -1,7 +1,8 @@
 /* listen.c - turns a list of host:port addresses into listening sockets.
  *
- * All sockets are bound first, and listen only when the whole list has succeeded.  Resolving a host
- * name may block on DNS, so these functions are called at start-up, never while serving. */
+ * All sockets are bound first, and listen(2) is called only after every bind has succeeded.
+ * Resolving a host name may block on DNS, so these functions are called at start-up, never while
+ * serving. */
 #include "listen.h"
 
 #include <holdfast/address.h>
@@ -70,9 +71,9 @@ static struct binding binding_of(int fd)
     return binding;
 }
 
-/* Returns true if socket `fd` and one of `others` are bound to the same port and address, counting
- * wildcards.  We check this ourselves because with SO_REUSEADDR, bind() accepts such a conflict and
- * only listen() reports it. */
+/* Returns true if socket `fd` and one of `others` are bound to the same port and address.  A
+ * wildcard address matches any address.  We check this ourselves because, with SO_REUSEADDR, bind()
+ * accepts the conflict and only listen() reports it. */
 static bool overlaps(int fd, const struct listeners *others)
 {
     struct binding a = binding_of(fd);
@@ -243,10 +244,11 @@ enum err address_listen(const char *list, struct listeners *out, char *message)
     return err == OK ? listen_all(out, message) : err;
 }
 
-/* Opens more listening sockets on the addresses of `others`.  The sockets in `others` were
- * deliberately bound without SO_REUSEPORT, and get that option only now.  If a second node is
- * started on the same address by mistake, its first bind also lacks the option, and so fails with
- * "address in use". */
+/* Opens more listening sockets on the addresses of `others`, using SO_REUSEPORT.
+ *
+ * The sockets in `others` were deliberately bound without SO_REUSEPORT, and get that option only
+ * now.  This protects against starting a second node on the same address by mistake.  That node
+ * also binds its first sockets without the option, so it fails with "address in use". */
 enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
 {
     out->n = 0;

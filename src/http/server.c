@@ -32,8 +32,8 @@
 enum { IO_SIZE = 64 * 1024, IO_SIZE_LARGE = 1024 * 1024 };
 _Static_assert((int)IO_SIZE >= (int)TLS_RECORD_MAX, "tls_read fills the read buffer");
 
-/* Any client can cause a warning from evhttp, and so could flood the log.  Only libevent's errors
- * are logged above the debug level. */
+/* Any client can provoke a warning from evhttp, and could use that to flood the log.  So libevent's
+ * errors are logged as errors, but all its other messages only at the debug level. */
 static void on_libevent_log(int severity, const char *message)
 {
     if (severity == EVENT_LOG_ERR)
@@ -129,8 +129,8 @@ static void start_listening(struct http_server *server, const struct listeners *
     server->listeners = *listeners;
 }
 
-/* Our input filter enforces the size limits.  evhttp's own limits are set a little higher, as a
- * second line of defence. */
+/* Creates the evhttp server.  Our own input filter enforces the limits on a request's size.
+ * evhttp's limits are set a little higher, as a second line of defence. */
 static void set_up_evhttp(struct http_server *server)
 {
     enum { LIMIT_MARGIN = 1024 };

@@ -42,7 +42,8 @@ enum phase {
     PHASE_BODY,
     /* The request is complete.  The handler has it, or gets it in this loop iteration. */
     PHASE_HANDLING,
-    PHASE_WRITING, /* The handler has replied, and the socket is not read until all is sent. */
+    /* The handler has replied.  The socket is not read until the whole response is sent. */
+    PHASE_WRITING,
     PHASE_TUNNEL,  /* The connection has switched to another protocol (tunnel.c). */
     PHASE_H2,      /* The connection has switched to HTTP/2 (grpc/h2.c). */
     PHASE_CLOSING, /* The server sends its last bytes, and then waits for the client to close. */
@@ -61,28 +62,29 @@ struct connection {
     int fd;
     bool secure;             /* True if the connection uses TLS, even during the handshake. */
     unsigned long tls_error; /* OpenSSL's error code if tls_read has failed, otherwise 0. */
-    /* The value of tls_generation() when the client's certificate or key was last checked.  If the
-     * value changes, the TLS files were reloaded and the client is checked again. */
+    /* The value of tls_generation() when the client's certificate or key was last checked.  If
+     * tls_generation() returns another value, the server has reloaded its TLS files, and must check
+     * the client again. */
     unsigned tls_generation;
     /* Caches the common name of the client's certificate.  It is empty until a handler asks for
      * it. */
     char common_name[IDENTITY_NAME_MAX + 1];
 
-    /* A *stranger* is a connection that is still in its TLS handshake, or a connection to the raft
-     * port that has not yet proved that it comes from a member.  A stranger's socket is read only
-     * when the queue `server->strangers` gives it a turn.  Each of those reads is called a step
+    /* True if the connection is not trusted yet: it is still in its TLS handshake, or it is on the
+     * raft port and has not proved that it comes from a member.  To limit the work spent on these
+     * connections, their sockets are read only when the queue `server->strangers` gives them a turn
      * (stranger_queue.h). */
     bool is_stranger;
     struct stranger stranger;
-    /* How often the socket was read through the strangers' queue.  The count stops at
-     * STEPS_TO_PROVE. */
+    /* How many times this connection has had its turn in `server->strangers`, which allows one read
+     * of the socket per turn.  The count stops at STEPS_TO_PROVE. */
     unsigned steps;
-    /* The time at which the connection last began to wait in server->strangers for its turn to be
-     * read. */
+    /* The time at which this connection last joined the queue `server->strangers`, where
+     * connections that are not yet trusted wait for their turn to be read. */
     uint64_t queued_ms;
-    /* When the server looks for connections to evict, a stranger's idle time counts from this
-     * moment.  It is the time of the accept, plus the time that the first STEPS_TO_PROVE reads have
-     * waited in the strangers' queue. */
+    /* The time from which the connection counts as idle for eviction, while `is_stranger` is set.
+     * It starts as the time of the accept.  It then moves forward by the time that each of the
+     * first STEPS_TO_PROVE reads has waited in server->strangers. */
     uint64_t stranger_since_ms;
 
     enum phase phase;
@@ -120,15 +122,17 @@ struct connection {
     /* The body bytes received so far.  If the request line and headers exceed SMALL_BODY_MAX, their
      * size is counted too. */
     uint64_t body_size;
-    /* The time at which `body_size` last crossed a multiple of SMALL_BODY_MAX.  When the
-     * connection's idle time is measured, only such a step counts as progress. */
+    /* The time at which `body_size` last crossed a multiple of SMALL_BODY_MAX.  While a body
+     * arrives, the connection counts as idle since this time, so a trickle of bytes does not keep
+     * it active. */
     uint64_t body_grew_ms;
     size_t buffered; /* The bytes that this connection contributes to server->buffered. */
-    /* The number that identifies the connection's IP address as a client in the server's budgets
-     * (budget.h).  It comes from config.client_of. */
+    /* The server limits connections and memory per client (budget.h).  This is the client number
+     * that config.client_of has derived from the connection's IP address. */
     uint64_t address_client;
-    /* The client that the server's budgets count this connection and its bytes against.  It starts
-     * as `address_client`, and changes when a request authenticates. */
+    /* The id of the client whose budgets (budget.h) are charged for this connection and its
+     * buffered bytes.  It starts as `address_client`, and changes to the authenticated identity
+     * when a request authenticates. */
     uint64_t client;
     /* True if this connection was chosen for eviction while it was busy.  It closes after its next
      * response. */
@@ -139,8 +143,8 @@ struct connection {
     /* True while the connection carries a streamed response of unknown length, or HTTP/2
      * streams. */
     bool streaming;
-    /* True if the server needs this connection's slot for another client (evict.c), and the handler
-     * has agreed to answer the waiting request early. */
+    /* True if the server wants to close this connection to make room for another client (evict.c),
+     * and the handler has therefore agreed to answer the connection's pending request early. */
     bool cancelled;
 };
 
@@ -181,7 +185,8 @@ struct http_server {
     size_t by_fd_size;
     size_t io_size; /* The size of `read_buffer`, and the most bytes in one read or write. */
     void *read_buffer;
-    /* Starts an eviction of connections.  It is activated when accepting pauses at a limit. */
+    /* This event is activated when the server stops accepting connections because it has reached a
+     * limit.  Its callback closes existing connections to make room. */
     struct event *at_limit;
     /* The periodic timer that checks the timeouts of all connections (timeouts.c). */
     struct event *tick;
@@ -199,8 +204,8 @@ struct http_server {
     /* The time at which the server paused accepting connections, or at which eviction last told
      * busy connections to close, whichever is later. */
     uint64_t paused_ms;
-    /* The highest estimate of the connections' memory since evict_trim last returned memory to the
-     * system. */
+    /* The peak of the estimated memory that all connections use.  evict_trim resets it whenever it
+     * returns free memory to the operating system. */
     size_t buffered_peak;
     /* evict_trim counts requests in periods of ten seconds.  These fields hold the time and
      * stats.requests at the start of the current period. */

@@ -1,9 +1,9 @@
-/* stranger_queue.c - reads the sockets of connections that are not yet trusted ("strangers"), in
- * one short turn for each loop iteration.  stranger_queue.h explains why.
+/* stranger_queue.c - reads the sockets of connections that are not yet trusted ("strangers"), but
+ * only for a short time in each loop iteration.  stranger_queue.h explains why.
  *
- * A turn is a timer without a delay, at the lowest priority.  libevent activates timers after the
- * sockets of the same poll.  So the turn runs after the clients that were ready, and busy clients
- * cannot starve it. */
+ * The reading is done by a timer with no delay and the lowest priority.  libevent activates timers
+ * after the sockets that the same poll found ready.  So strangers are served after the ready
+ * clients, but still in the same iteration, and busy clients cannot starve them. */
 #include "stranger_queue.h"
 
 #include <holdfast/clock.h>
@@ -15,9 +15,9 @@
 #include <sys/param.h>
 
 enum {
-    /* In each iteration of the event loop, the queue is served for at most half as long as the
-     * iteration's other work took.  So on a busy loop, the queued connections get a third of the
-     * time.  On an idle loop, one queued connection is read per iteration. */
+    /* In each iteration of the event loop, the time spent on the queued connections is at most the
+     * time spent on other work, divided by this number.  So on a busy loop, the queued connections
+     * get a third of the time.  On an idle loop, one queued connection is read per iteration. */
     OTHER_WORK_PER_TURN = 2,
     TURN_MAX_US = 5000,
 };

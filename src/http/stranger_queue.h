@@ -33,8 +33,9 @@ struct stranger {
     bool is_waiting;
 };
 
-/* Reads the socket of a queued connection once, and processes the bytes.  The struct stranger has
- * already left the queue, so the callback may free it. */
+/* The callback that serves a connection when its turn in the queue has come.  It reads the socket
+ * once, and processes the bytes.  The connection's struct stranger has already left the queue, so
+ * the callback may free it. */
 typedef void stranger_step_fn(void *owner);
 
 struct stranger_queue {

@@ -1,9 +1,10 @@
 /* timeouts.c - checks the timeouts of all connections from one periodic timer, the "tick".
  *
- * evhttp has only inactivity timeouts, which a client can avoid by sending a byte now and then.
- * Here each phase of a request has a deadline instead.  The timer ticks at least eight times within
- * the shortest timeout, which is precise enough.  So a request needs no timer of its own, and never
- * reads the clock. */
+ * libevent's HTTP server (evhttp) has only inactivity timeouts, which a client can avoid by sending
+ * a byte now and then.  This server gives each phase of a request a deadline instead.
+ *
+ * The timer ticks at least eight times within the shortest timeout, which is precise enough.  So a
+ * request needs no timer of its own, and never reads the clock. */
 #include "timeouts.h"
 
 #include "connection.h"
@@ -77,13 +78,13 @@ static bool is_check_due(const struct connection *connection, unsigned period)
     return (connection->server->ticks + (unsigned)connection->fd) % period == 0;
 }
 
-/* Returns true if the client's machine has stopped answering at the TCP level.
+/* Returns true if the client's machine has stopped answering at the TCP level.  That is assumed
+ * after several unanswered probes or retransmissions, together with a long silence.  A live client
+ * that is merely not reading still answers each window probe.
  *
- * TCP keepalive is not enough: while data is in flight or waits for the client's receive window,
- * the kernel sends no keepalives, and retries for many minutes.  TCP_USER_TIMEOUT is too strict: it
- * would also disconnect a live client that is merely not reading.  A live client still answers each
- * window probe.  So this function requires several unanswered probes or retransmissions, and a long
- * silence. */
+ * The kernel's own mechanisms do not fit.  It sends no TCP keepalives while data is in flight or
+ * waits for the client's receive window, and instead retries for many minutes.  TCP_USER_TIMEOUT
+ * would also disconnect a live client that is not reading. */
 static bool has_vanished(const struct connection *connection)
 {
     struct tcp_info info = { 0 };
@@ -117,9 +118,9 @@ static void check_output(struct connection *connection)
 static void check_pending_request(struct connection *connection, uint64_t passed_ms)
 {
     struct http_server *server = connection->server;
-    /* If `request` is NULL, our input filter has seen a complete request, but evhttp is still
-     * waiting for more bytes.  Time such a connection out.  A request that has reached the handler
-     * needs no timeout here, because the handler has its own deadline. */
+    /* Our input filter has seen a complete request on this connection.  If `request` is still NULL,
+     * evhttp disagrees and is waiting for more bytes, so the connection needs a timeout.  Once a
+     * request has reached the handler, the handler's own deadline applies instead. */
     if (connection->request == NULL) {
         if (passed_ms > server->config.headers_timeout_ms)
             abort_timed_out(connection);
@@ -135,10 +136,10 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
 {
     const struct http_config *config = &connection->server->config;
     uint64_t passed = at_ms > connection->since_ms ? at_ms - connection->since_ms : 0;
-    /* Decide whether to check for a vanished client.  Normally a small `passed` means that the
-     * client has sent something recently, so no check is needed.  But in PHASE_WRITING, PHASE_H2
-     * and PHASE_TUNNEL, the server's own activity can keep `passed` small, so those phases are
-     * always checked. */
+    /* Check for a vanished client only if the client may have been silent for TCP_PROBE_MS.
+     * Normally `passed` is the time since the client last sent something.  In PHASE_WRITING,
+     * PHASE_H2 and PHASE_TUNNEL, the server's own activity can reset `passed` too, so those phases
+     * are always checked. */
     bool may_be_silent = connection->phase == PHASE_WRITING || connection->phase == PHASE_H2 ||
                          connection->phase == PHASE_TUNNEL || passed >= TCP_PROBE_MS;
     /* If the client has vanished, shut the socket down.  It then looks as if the client had closed

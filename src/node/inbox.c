@@ -1,10 +1,14 @@
 /* inbox.c - receives the messages of other nodes.
  *
- * The transport delivers a *body*: the sender's identity, followed by encoded messages called
- * frames. This file checks the sender, decodes the frames, and passes each to its module. A damaged
- * frame ends the body, which is safe because Raft tolerates lost messages. A frame of an unknown
- * type from a newer peer is skipped: the peer may have queued that frame before this node was
- * downgraded. */
+ * The transport delivers messages in batches, called bodies.  A body holds the sender's identity,
+ * followed by the encoded messages, called frames.  This file checks the sender, decodes the
+ * frames, and passes each frame to the module that handles it.
+ *
+ * If a frame is damaged, the rest of the body is dropped.  That is safe because Raft tolerates lost
+ * messages.
+ *
+ * If a peer runs a newer release and sends a frame of an unknown type, only that frame is skipped.
+ * The peer may have queued it before this node was downgraded. */
 
 #include "inbox.h"
 
@@ -44,17 +48,18 @@
 
 /* The queue of pending log writes has LOG_WRITES_MAX slots.  Any Raft message or election timeout
  * may need a slot to save a new term, so some slots are kept free.  Incoming appends are dropped
- * when only RESERVED_FROM_APPENDS slots are left, and other messages when only
- * RESERVED_FROM_MESSAGES are left. */
+ * when only RESERVED_FROM_APPENDS slots are left.  Other messages are dropped when only
+ * RESERVED_FROM_MESSAGES slots are left. */
 enum { RESERVED_FROM_APPENDS = 64, RESERVED_FROM_MESSAGES = 8 };
 
 static struct frame_scratch scratch;
 
-/* Handles an entry that this version of the program cannot apply, because the leader runs a newer
+/* Handles a log entry that this version of Holdfast cannot apply, because the leader runs a newer
  * version or is faulty.  The node does not store the entry, and ignores that leader for the rest of
- * the term.  If a majority of the nodes does the same, they elect another leader.  But the entry
- * may instead be committed without this node, so the node serves no clients until it has another
- * leader. */
+ * the term.  If a majority of the nodes does so, they elect another leader.
+ *
+ * If instead a majority accepts the entry, it is committed without this node, whose state then goes
+ * stale.  So the node serves no clients until it has another leader. */
 static void refuse_entry(struct node *node, const struct raft_msg *msg, raft_index index,
                          const char *unknown)
 {
@@ -237,7 +242,8 @@ static bool is_ignored(const struct node *node, const struct frame *frame, bool 
     return peers_is_frame_fenced(node, frame) || (involves_witness && needs_data(frame));
 }
 
-/* Passes each frame to its module. Returns false if a frame is damaged. */
+/* Passes each frame (an encoded message from the peer) to the module that handles its type.
+ * Returns false if a frame is damaged. */
 static bool dispatch_frames(struct node *node, const struct envelope *envelope, struct blob *body,
                             struct slice frames)
 {
@@ -285,8 +291,9 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     struct node *node = arg;
     struct peer *peer = peers_find(node, id);
     reads_peer_lost(node, id);
-    /* Only a failure of the control connection shows that the peer is gone. The bulk connection
-     * also reports a failure when its queue overflows. */
+    /* There are two connections to each peer: one for control messages, and one for bulk data.
+     * Only a failure of the control connection shows that the peer is gone, because the bulk
+     * connection also reports a failure when its queue overflows. */
     if (lane == LANE_CONTROL)
         probes_peer_lost(node, id);
     if (lane != LANE_BULK || peer == NULL)

@@ -1,5 +1,6 @@
-/* inbox.h - receives the messages of other nodes. The first three functions are the callbacks of
- * struct network_events, and their `arg` is the node. */
+/* inbox.h - handles the messages that arrive from other nodes.  inbox_body, inbox_unreachable and
+ * inbox_unsent are callbacks for struct network_events, and their `arg` is the local `struct
+ * node`. */
 #ifndef NODE_INBOX_H
 #define NODE_INBOX_H
 
@@ -16,11 +17,12 @@
  * the reason to `why` (REFUSAL_MAX bytes). */
 enum verdict inbox_body(void *arg, const struct envelope *envelope, struct blob *body,
                         struct slice frames, char *why);
-/* Called when messages to the peer `id` may have been lost.  `lane` says on which of the two
- * connections to that peer, control or bulk. */
+/* Called when messages to the peer `id` may have been lost.  `lane` says which of the two
+ * connections to that peer is affected: the one for control messages, or the one for bulk data. */
 void inbox_unreachable(void *arg, raft_id id, enum lane lane);
-/* Called with a frame that was dropped before any of it was sent. A forwarded request in that frame
- * was certainly not applied, so it can be retried. */
+/* Called with a message for the peer `to` that was dropped before any of it was sent.  If the
+ * message held a forwarded request, that request was certainly not applied, so it can be
+ * retried. */
 void inbox_unsent(void *arg, raft_id to, struct slice bytes);
 /* Starts to fetch a snapshot, because the leader no longer has the entries that this node needs, or
  * because those entries do not fit on this node's disk. */

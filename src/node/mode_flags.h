@@ -13,12 +13,12 @@ struct mode_flags {
     /* The process is shutting down.  The node takes no new requests, but pending requests may
      * finish.  Set by node_stop. */
     bool stopping;
-    /* The cluster has removed this member.  The process ends once the log has recorded the removal.
-     * Set by node.c. */
+    /* This node has learned that it was removed from the cluster.  The process ends as soon as that
+     * fact is saved in the log store.  Set by node.c. */
     bool removed;
 
     /* A snapshot is about to replace the state, so any change to the old state would be lost.  Set
-     * by snapshot/snapshot_fetch.c, and at startup for a stateless node. */
+     * by snapshot/snapshot_fetch.c, and at startup if the node has lost its state. */
     bool installing;
     /* The state's file was damaged or discarded before this start.  The state machine is empty, and
      * `installing` stays true, until another member's snapshot is installed (health/repair.h). */
@@ -30,8 +30,8 @@ struct mode_flags {
     /* The node needs a snapshot to catch up, and has no disk space for that snapshot.  Set by
      * snapshot/snapshot_fetch.c. */
     bool snapshot_too_large;
-    /* The node's disk is too full to apply entries.  The node still accepts entries into its log,
-     * because the other voters cannot form a majority without it.  Set by
+    /* True if this node's disk is too full to apply entries, and the other voters cannot form a
+     * majority without this node.  The node then keeps accepting entries into its log.  Set by
      * snapshot/snapshot_fetch.c. */
     bool logs_only;
 
@@ -43,21 +43,22 @@ struct mode_flags {
      * leadership to it.  Set by health/latency.c. */
     bool disk_stall_warning;
 
-    /* True if the leader counts the acknowledgements of the witness (a voter without data) in place
-     * of this node's.  This node may then lack committed entries.  Copied from the Raft core by
-     * replication/raft_core.c. */
+    /* True if the leader is committing entries without this node, by counting the acknowledgements
+     * of the witness (a voter without data) instead.  This node may then lack committed entries.
+     * replication/raft_core.c copies this flag from the Raft core. */
     bool bypassed;
 
-    /* The node has met a newer cluster that was recovered or restored from this cluster's data.
-     * The node stays out of elections, so as not to revive the old cluster.  Set by
-     * membership/split_guard.c. */
+    /* True if this node has been in contact with a newer cluster that was recovered or restored
+     * from the data of this node's cluster.  The node then stays out of elections, so that it does
+     * not revive its own, outdated cluster.  Set by membership/split_guard.c. */
     bool abstains;
     /* A recovered or restored cluster appears to have replaced this node's cluster.  The node
      * serves no clients, and sends its peers only status reports.  It also stays out of elections
      * (`abstains`).  Set by membership/split_guard.c. */
     bool fenced;
-    /* True if this node has founded a single-node cluster, but another cluster lists it as a member
-     * with a different data directory.  Set by membership/refusals.c. */
+    /* True if this node has founded a single-node cluster, but another cluster lists this node as a
+     * member and has recorded a different data directory id for it.  The node serves no clients
+     * while that lasts.  Set by membership/refusals.c. */
     bool disputed;
 };
 

@@ -24,16 +24,18 @@
 
 /* ---- modes that follow from the state machine or from several flags */
 
-/* Whether the node has yet to apply the entries that were committed before it started.  A crash
- * loses applied changes that were not flushed, so the state may be older than what clients have
- * already read from this node.  The target, `catch_up_index`, is known only once a quorum has
- * confirmed it. */
+/* Returns true if the node has yet to apply the entries that were committed before it started.  A
+ * crash loses applied changes that were not flushed, so the state may be older than what clients
+ * have already read from this node.
+ *
+ * The node must apply entries up to `catch_up_index`.  That field is UINT64_MAX until the node's
+ * first read index request is answered. */
 static inline bool node_is_catching_up(const struct node *node)
 {
     return statemachine_applied(node->sm) < node->catch_up_index && !node_is_witness(node);
 }
 
-/* Whether the node knows that its state lacks committed entries. */
+/* Returns true if the node knows that its state lacks committed entries. */
 static inline bool node_is_behind(const struct node *node)
 {
     return node_is_catching_up(node) || node->modes.installing || node->modes.bypassed;
@@ -41,8 +43,8 @@ static inline bool node_is_behind(const struct node *node)
 
 /* After `holdfast restore` or `recover`, the new cluster first raises its revision far above any
  * revision that the old cluster can have used.  Returns true until this node has applied that jump.
- * Until then no client may see the state, because one revision number could name different states
- * in the two clusters. */
+ * Before the jump, no client may see the state, because the old cluster may have used the same
+ * revision number for different data. */
 static inline bool node_awaits_jump(const struct node *node)
 {
     return statemachine_awaits_jump(node->sm) ||
@@ -57,7 +59,8 @@ static inline bool node_is_diverged(const struct node *node)
 }
 
 /* Returns true if the node lacks the disk space even to apply committed writes.  This is worse than
- * having no space for new data, when the node can still serve reads and deletes. */
+ * being merely full: a full node has no space for new data, but can still serve reads and
+ * deletes. */
 static inline bool node_is_out_of_space(const struct node *node)
 {
     return space_is_stalled(node) || node->modes.snapshot_too_large;
@@ -116,15 +119,15 @@ static inline bool modes_can_begin_own_work(const struct node *node)
     return !node->modes.stopping;
 }
 
-/* Whether the node may drop old versions of keys, or check its state for damage.  Both are wasted
- * on a state that a snapshot is replacing. */
+/* Whether the node may drop old versions of keys, or check its state for damage.  That work would
+ * be wasted while a snapshot is being installed, because the snapshot replaces the state. */
 static inline bool modes_can_maintain_state(const struct node *node)
 {
     return modes_can_begin_own_work(node) && !node->modes.installing;
 }
 
-/* Whether the node may propose an entry that announces its name and addresses.  A node that has
- * lost its state does not, because it cannot know whether they were announced already. */
+/* Returns true if the node may propose an entry that announces its name and addresses.  A node that
+ * has lost its state may not, because it cannot know whether it has announced them already. */
 static inline bool modes_can_announce(const struct node *node)
 {
     return modes_can_begin_own_work(node) && !node->modes.stateless;
@@ -141,17 +144,17 @@ static inline bool modes_can_vote(const struct node *node)
 }
 
 /* Returns true if the node is fit to lead.  An unfit node does not campaign.  An unfit leader steps
- * down at once, without transferring the leadership.  health/leadership.c also takes blocked
- * network links into account. */
+ * down at once, without transferring the leadership.  Bad network links can also make a node unfit,
+ * but health/leadership.c checks that separately. */
 static inline bool modes_is_fit_to_lead(const struct node *node)
 {
-    /* This node's data has diverged from the majority's.  As leader, it would expire the wrong
-     * leases. */
+    /* A node whose data has diverged from the majority's is unfit, because as leader it would
+     * expire the wrong leases. */
     if (statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
         return false;
-    /* A node whose disk has stalled is unfit, with two exceptions.  A current leader can still
-     * answer reads and keepalives, so it stays until it has found a successor.  The only voter must
-     * lead, because no other member can. */
+    /* A node whose disk has stalled is unfit to lead, with two exceptions.  The current leader can
+     * still answer reads and lease keepalives, so it keeps leading until it has found a successor.
+     * And a cluster's only voter must lead, because no other member can. */
     if (node->modes.disk_stalled)
         return node->role == RAFT_LEADER || configs_is_sole_voter(node);
     return true;

@@ -75,12 +75,13 @@ enum {
 struct timers {
     /* The earliest time of the next check for timeouts. */
     uint64_t tick_ms;
-    /* The earliest time at which the node proposes its name and addresses again. UINT64_MAX means
-     * that the cluster already has them. */
+    /* The earliest time at which the node may again propose a log entry that publishes its name and
+     * addresses.  UINT64_MAX means that the cluster already knows the name and addresses. */
     uint64_t announce_ms;
     /* The earliest time at which a non-voter contacts the members again, to find the leader. */
     uint64_t greet_ms;
-    /* The earliest time at which the leader proposes another entry that only carries the time. */
+    /* The earliest time at which the leader may propose another COMMAND_TIME.  That entry carries
+     * only a time stamp, and lets tokens expire in an idle cluster. */
     uint64_t clock_ms;
     uint64_t stop_ms; /* A shutdown waits for pending requests until this time. */
     bool out_of_time; /* True once `stop_ms` has passed, and all pending requests were failed. */
@@ -170,9 +171,9 @@ static void on_installed(void *arg)
     node_wake(node);
 }
 
-/* Called when `peer` has rejected a message from this node, with the reason `why`.  The reason may
- * show that this node was removed or replaced, or that a newer cluster has superseded this node's
- * cluster. */
+/* Called when `peer` has rejected a message from this node.  The reason `why` may reveal that this
+ * node was removed from its cluster or replaced by another node, or that the whole cluster was
+ * replaced by a newer one. */
 static void on_refused(void *arg, raft_id peer, const char *why)
 {
     struct node *node = arg;
@@ -248,9 +249,9 @@ static void dispatch(struct node *node, struct op *op)
         status_complete(node, op);
         break;
     case OP_STATUS:
-        /* Measure the disk space afresh only for /status and /metrics, which are recognized by
-         * their asking for the member list (op->cluster).  Frequent checks such as /readyz use the
-         * last measurement. */
+        /* Measure the disk space afresh only for /status and /metrics.  Only those requests ask for
+         * the member list (op->cluster).  Frequent checks such as /readyz use the last
+         * measurement. */
         if (op->cluster != NULL)
             space_refresh(node);
         status_complete(node, op);
@@ -297,8 +298,9 @@ static enum err client_refusal(const struct node *node, const struct op *op)
 static void authorize(struct node *node, struct op *op, bool catching_up)
 {
     enum access access = access_submit(node, op);
-    /* After a restart, a watch must not begin before the node has caught up. ACCESS_RECHECK makes
-     * the watch wait for that, with a short timeout instead of the watch's own long one. */
+    /* After a restart, a watch must not begin before the node has caught up.  ACCESS_RECHECK is
+     * reused here because it makes a request wait until the node has caught up.  That wait has a
+     * short timeout, instead of the watch's long timeout. */
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK;
@@ -313,8 +315,11 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
 }
 
 /* Chooses the consistency level at which a read is served.  A serializable read uses the local
- * state (CONSISTENCY_STALE), and so does an "available" read if there is no leader.  But the read
- * becomes linearizable while the local state may be older than what clients have already seen. */
+ * state (CONSISTENCY_STALE), and so does an "available" read if there is no leader.
+ *
+ * The read is made linearizable instead if the local state may be older than what clients have
+ * already seen.  That is the case while the node is catching up, and after a restore or recovery
+ * until the node has applied the jump to a higher revision. */
 static enum consistency choose_consistency(const struct node *node, enum consistency requested,
                                            bool catching_up)
 {
@@ -459,9 +464,10 @@ void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr)
         peers_greet(node, id);
 }
 
-/* A learner or a removed node never starts an election, so without a leader it would stay silent
- * forever. Instead it contacts the other members regularly, to find the leader or to learn that it
- * was removed. */
+/* Returns when this node should next contact the other members to look for a leader, or UINT64_MAX
+ * if it need not.  Only a learner or a removed node has to look, because it never starts an
+ * election and would otherwise stay silent forever.  The replies tell it who leads, or that it was
+ * removed. */
 static uint64_t find_leader_deadline(const struct node *node)
 {
     if (node->leader != 0 || !modes_can_begin_own_work(node) ||
@@ -503,8 +509,9 @@ static void tick(struct node *node)
     /* Update the time up to which this node's data is known to be current.  A follower does so on
      * each heartbeat, but a leader receives no heartbeats and needs this periodic call. */
     reads_update_freshness(node);
-    /* After a restart, the node may apply an old log entry that announces its former addresses.  It
-     * must then announce its current addresses again. */
+    /* Each node announces its addresses to the cluster in a log entry.  After a restart, the node
+     * may apply an old entry with its former addresses.  It must then announce its current
+     * addresses again. */
     if (node->timers->announce_ms == UINT64_MAX && !is_announced(node))
         node->timers->announce_ms = node->now_ms;
 }
@@ -597,9 +604,9 @@ struct node_task {
     uint64_t (*deadline)(const struct node *node);
     /* Called once by node_free, while the state of all modules still exists. */
     void (*fini)(struct node *node);
-    /* Set for a task whose processor time grows with the amount of data.  Each iteration of the
-     * event loop has a budget of processor time.  `run` may spend the remaining budget divided by
-     * this number.  That allowance is passed in `node->work`. */
+    /* Each iteration of the event loop has a budget of processor time.  `run` may spend the
+     * remaining budget divided by this number, and finds that allowance in `node->work`.  Set only
+     * for tasks whose processor time grows with the amount of data. */
     unsigned budget_divisor;
     /* True if the task also runs on a witness, a voter without data.  Otherwise a witness calls
      * neither `run` nor `deadline`. */
@@ -608,18 +615,19 @@ struct node_task {
 
 /* The tasks start, run and end in this order (docs/internals/WORK.md).
  *
- * The order lets a request get as far as it can in one iteration: each task comes after the tasks
- * that produce its input.  A task that came too early would see that input an iteration late, or
- * only with the next event. */
+ * Each task comes after the tasks that produce its input, so that a request gets as far as it can
+ * in one iteration of the event loop.  A task that ran before its producer would not see the input
+ * until the next iteration, which may not happen until another event arrives. */
 static const struct node_task TASKS[] = {
-    /* These two modules must start first.  Any step of the Raft core may send a message through the
-     * outbox, and lost_writes.c signs a follower's acknowledgements. */
+    /* These two modules must start before the Raft core runs.  Any step of the core may send a
+     * message.  Sending needs the outbox, and a follower's acknowledgement also needs a signature
+     * from lost_writes.c. */
     { .start = outbox_start },
     { .start = lost_start },
 
-    /* These two tasks run Raft.  The measured latencies lengthen the timeouts, so latency_run must
-     * come before the Raft core checks its timers.  All later tasks see the resulting role and
-     * commit index. */
+    /* These two tasks run Raft.  latency_run measures the latencies that lengthen Raft's timeouts,
+     * so it must come before core_run checks the timers.  All later tasks see the role and the
+     * commit index that core_run produces. */
     { .start = latency_start, .run = latency_run, .runs_on_witness = true },
     { .run = core_run, .deadline = core_deadline, .runs_on_witness = true },
 
@@ -632,8 +640,8 @@ static const struct node_task TASKS[] = {
     { .start = leadership_start, .run = leadership_run },
 
     /* Apply committed entries, which completes writes and reads, and then notify the watchers.
-     * Clients are waiting for both tasks, so each gets a large share: half of the processor time
-     * that this iteration has left. */
+     * Clients are waiting for both tasks, so each may use half of the processor time that remains
+     * in this iteration of the event loop. */
     { .start = apply_start, .run = apply, .budget_divisor = 2 },
     { .start = watches_start,
       .run = watches_run,
@@ -649,7 +657,8 @@ static const struct node_task TASKS[] = {
     { .start = space_start, .run = space_run, .deadline = space_deadline },
     { .start = digest_start, .run = compare_digests, .deadline = digest_deadline },
 
-    /* These tasks submit the node's own writes, which writes_run proposes further down. */
+    /* These tasks submit the writes that the node makes on its own behalf.  The task writes_run,
+     * later in this table, proposes them. */
     { .run = announce, .deadline = announce_deadline, .runs_on_witness = true },
     { .run = advance_state_clock, .deadline = clock_deadline },
     { .start = leases_start, .run = leases_run, .deadline = leases_deadline, .budget_divisor = 8 },
@@ -665,9 +674,9 @@ static const struct node_task TASKS[] = {
     { .start = sender_start, .run = sender_run, .deadline = sender_deadline, .fini = sender_fini },
     { .start = defrag_start, .run = defrag_run, .deadline = every_second, .fini = defrag_fini },
     { .start = scrub_start, .run = scrub_run, .deadline = scrub_deadline },
-    /* repair_start must run after apply_start.  A node with a damaged state starts on an empty one,
-     * so apply_start cannot tell whether authentication is enabled.  repair_start then corrects
-     * that setting. */
+    /* repair_start must run after apply_start, which reads from the state whether authentication is
+     * enabled.  A node whose state is damaged starts with an empty state, so that reading may be
+     * wrong.  repair_start overwrites it with the saved setting. */
     { .start = repair_start, .run = repair_run, .deadline = repair_deadline },
 
     /* Find the leader, carry out requested changes of the members, and promote learners. */
@@ -675,8 +684,9 @@ static const struct node_task TASKS[] = {
     { .run = change_run, .runs_on_witness = true },
     { .start = promotion_start, .run = promotion_run, .deadline = promotion_deadline },
 
-    /* After a fault, probation_run caps the health that this node may report.  It runs before
-     * probes_run, which sends the report to the other members. */
+    /* After a disk problem, probation_run can make this node report a worse health than it
+     * measures, until the node has proved that it has recovered.  It must run before probes_run,
+     * which sends the report to the other members. */
     { .start = probation_start, .run = probation_run },
     { .start = probes_start,
       .run = probes_run,
@@ -684,9 +694,11 @@ static const struct node_task TASKS[] = {
       .runs_on_witness = true },
 
     /* writes_run proposes all writes of this iteration as one batch, and reads_run confirms all
-     * reads with one round of heartbeats.  Two tasks must run before them.  The first takes lease
-     * keepalives out of the write queue, because keepalives are answered like reads.  The second
-     * updates the disk space limit that decides which writes are admitted. */
+     * reads with one round of heartbeats.
+     *
+     * Two tasks must run before those.  leases_take_keepalives takes lease keepalives out of the
+     * write queue, because keepalives are answered like reads.  charge_limit_run updates the disk
+     * space limit that decides which writes are admitted. */
     { .run = leases_take_keepalives },
     { .start = charge_limit_start, .run = charge_limit_run },
     { .start = writes_start,
@@ -695,22 +707,25 @@ static const struct node_task TASKS[] = {
       .budget_divisor = 4,
       .runs_on_witness = true },
     { .start = reads_start, .run = reads_run },
-    /* A stopping leader hands over its leadership only after it has proposed its last writes. */
+    /* If this node is a leader that is shutting down, `stop` hands over the leadership.  It follows
+     * writes_run, because the leader must first propose its last writes. */
     { .run = stop, .deadline = stop_deadline, .runs_on_witness = true },
 
-    /* The two flushes come after the tasks above, because any of those may ask for a flush of the
-     * state.  log_writer_flush must also follow writes_run, so that dropping old log entries can
-     * share a transaction with the new entries. */
+    /* apply_flush and log_writer_flush come after the tasks above, because any of those tasks may
+     * ask for a flush of the state.  log_writer_flush must also follow writes_run, so that dropping
+     * old log entries can share an LMDB transaction with writing the new entries. */
     { .run = apply_flush, .deadline = apply_deadline, .runs_on_witness = true },
     { .run = log_writer_flush, .fini = log_writer_stop },
 
     /* Slow reads come last, so that they overlap with the disk writes and messages started above.
-     * A client's write takes several iterations of the event loop, and large reads would lengthen
-     * each iteration.  So large reads get only a small share of the processor time. */
+     *
+     * Large reads get only a small share of each iteration's processor time.  Otherwise they would
+     * lengthen every iteration, and so delay clients' writes, which each take several
+     * iterations. */
     { .run = apply_prefetch, .budget_divisor = 4 },
     { .run = reads_run_large, .budget_divisor = 16 },
-    /* Any earlier task may have changed this node's health, or waited for the disk.  Tell the peers
-     * now. */
+    /* The tasks above may have changed this node's health, or the time for which it expects to
+     * block on the disk.  If so, report the new values to the peers now. */
     { .run = probes_report_changes, .runs_on_witness = true },
 };
 enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };

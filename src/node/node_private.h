@@ -56,7 +56,8 @@ struct node {
     struct raft *raft;
     struct mode_flags modes;
 
-    /* A copy of the applied state's auth setting, which other threads may read. */
+    /* True if the applied state has authentication enabled.  Other threads may read this copy of
+     * the setting. */
     atomic_bool auth_enabled;
     /* How long a request may need to complete, estimated from the measured disk and network
      * latencies.  Other threads may read this field. */
@@ -72,8 +73,8 @@ struct node {
      * units of `work`.  These reads run as soon as they arrive, outside any task's budget, so
      * queries.c limits them separately. */
     uint64_t past_lookups_work;
-    /* The processor time, in the units of `work`, that all iterations so far have accounted for.
-     * tests/node/work compares it with the real processor time. */
+    /* The sum of the processor time estimates of all event loop iterations so far, in the units of
+     * `work`.  tests/node/work compares this sum with the real processor time. */
     uint64_t work_done;
     /* The values of the state store's and the log store's `waited_us` (total time spent waiting for
      * the disk) at the start of this event loop iteration. */
@@ -87,12 +88,12 @@ struct node {
     enum raft_role role;
     raft_index commit;
     raft_term boot_term; /* The term that this process found in the log at its start. */
-    /* The term in which an operator has made this node the leader.  During that term,
-     * --leader-priority is ignored. */
+    /* The term in which an operator has made this node the leader.  During that term, this node
+     * does not hand the leadership to a voter with a higher --leader-priority. */
     raft_term pinned_term;
-    /* While a witness (a voter without a log) stands in for a missing node, new entries have fewer
-     * copies than usual.  This is the time at which that began, or 0 if all copies are being
-     * made. */
+    /* The time since which the witness (a voter without a log) has acknowledged entries in place of
+     * a missing node, so that new entries are stored on fewer nodes than usual.  0 if the witness
+     * is not standing in for any node. */
     uint64_t fewer_copies_since_ms;
 
     /* ---- what this node knows of the leader */
@@ -111,8 +112,9 @@ struct node {
     /* An entry that this node lacked when it last asked for a snapshot.  Once that entry is
      * applied, the snapshot is no longer needed. */
     raft_index missed_index;
-    /* A log entry that this version of the program cannot apply: its index, the leader that sent
-     * it, and that leader's term.  `index` is 0 if there is no such entry.  Set by inbox.c. */
+    /* Describes a log entry that this version of Holdfast does not understand and so cannot apply:
+     * its index, the leader that sent it, and that leader's term.  `index` is 0 if there is no such
+     * entry.  Set by inbox.c. */
     struct {
         raft_index index;
         raft_id leader;
@@ -129,13 +131,14 @@ struct node {
     uint32_t n_log_writes; /* How many of the Raft core's log writes are pending. */
     /* True if the next committed entry cannot be applied, because the state's file lacks space. */
     bool apply_waits;
-    /* The time at which this node learned of the commit of the entries that it is now applying. */
+    /* When this node learned that the entries that it is now applying were committed. */
     uint64_t committed_us;
     /* A snapshot or a defragmentation waits until the state's file contains the entries up to this
      * index.  Set by node_demand_flush. */
     raft_index demanded_index;
-    /* A caller of node_demand_flush is waiting until the old versions of keys that were compacted
-     * up to this revision are deleted from the state's file. */
+    /* A revision that was passed to node_demand_flush.  Compacting up to this revision has made old
+     * versions of keys obsolete.  The caller is waiting until those versions are deleted from the
+     * state's file. */
     uint64_t demanded_sweep;
 
     /* ---- this node's health */
@@ -157,8 +160,8 @@ struct node {
     uint32_t n_peers;
     /* The peer whose messages are being handled, or 0.  It must not be evicted from `peers`. */
     raft_id current_sender;
-    /* When an error about a node outside `peers` was last logged.  It is used to rate-limit these
-     * errors. */
+    /* The time at which this node last logged an error about a node that is not in `peers`.  Used
+     * to rate-limit those log lines. */
     uint64_t non_member_logged_ms;
     /* The counter from which requests to peers get their ids.  No id repeats in this process. */
     uint64_t next_request;
@@ -258,9 +261,9 @@ static inline void node_complete(struct node *node, struct op *op, enum err err)
     node->complete(node, op);
 }
 
-/* Subtracts the processor time `work` from `node->work`, the running task's budget for this
- * iteration of the event loop.  Returns false if the budget is used up.  The task must then stop,
- * and the node is woken so that the task can continue in the next iteration. */
+/* Subtracts `work` from `node->work`, the processor time that the running task may still use in
+ * this iteration of the event loop.  Returns false if no time is left.  The task must then stop,
+ * and this function schedules another iteration in which the task can continue. */
 static inline bool node_spend(struct node *node, uint64_t work)
 {
     node->work = excess(node->work, work);

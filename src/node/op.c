@@ -33,8 +33,9 @@ void op_set_why(struct op *op, const char *why)
     op->why = why != NULL ? memory_strdup(why) : NULL;
 }
 
-/* Copies the results, followed by the bytes of their values, into one block. A single result
- * without a value fits into the op itself, so the common write needs no allocation. */
+/* Copies a write's result into `op`.  The per-operation results and the bytes of their values go
+ * into one block of memory.  A single result without a value fits into `op` itself, so the common
+ * write needs no allocation. */
 void op_set_write_result(struct op *op, const struct command_result *result)
 {
     struct write_op *write = &op->write;

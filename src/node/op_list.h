@@ -19,8 +19,8 @@ static inline struct op *op_list_pop(struct op_list *list)
     return op;
 }
 
-/* Initialises `expired`, and moves the ops whose deadline has passed from `list` to `expired`. If
- * `with_cancelled` is true, also moves the ops that their clients have cancelled. */
+/* Initialises `expired`, and moves the requests whose deadline has passed from `list` to `expired`.
+ * If `with_cancelled` is true, also moves the requests that their clients have cancelled. */
 static inline void op_list_expire(struct op_list *list, uint64_t now_ms, bool with_cancelled,
                                   struct op_list *expired)
 {

@@ -105,10 +105,11 @@ void peers_expire(struct node *node, uint64_t now_ms)
             remove_peer(node, &node->peers[i]);
 }
 
-/* A node is fenced when a newer cluster has superseded its own.  It must then not count towards any
- * majority, so it may exchange only status reports, which can end the fence.  In particular, a
- * fenced leader must fall silent, or its followers would conclude that their cluster still
- * works. */
+/* Returns true if `frame` must be dropped because this node is *fenced*: a newer cluster has
+ * replaced the node's own cluster.  A fenced node must not count towards any majority.  In
+ * particular, a fenced leader must fall silent, or its followers would conclude that their cluster
+ * still works.  Only status reports are allowed, because they can show that the fence was a
+ * mistake. */
 bool peers_is_frame_fenced(const struct node *node, const struct frame *frame)
 {
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
@@ -135,9 +136,9 @@ void peers_greet(struct node *node, raft_id to)
     peers_send(node, to, LANE_CONTROL, false, &(struct frame){ .type = FRAME_INFO, .request = 0 });
 }
 
-/* After `holdfast recover`, the node greets only current members, and not the members of its old
- * cluster.  The node's data directory may have been copied from a member that is still running in
- * the old cluster. */
+/* Sends each peer an empty message, so that the peer checks this node's identity.  After `holdfast
+ * recover`, the members of the old cluster are skipped, because this node's data directory may be a
+ * copy of a member that is still running there. */
 void peers_greet_all(struct node *node)
 {
     for (uint32_t i = 0; i < node->n_peers; i++)
@@ -145,10 +146,12 @@ void peers_greet_all(struct node *node)
             peers_greet(node, node->peers[i].id);
 }
 
-/* The high 32 bits of a request id are chosen at random by the sending process, and the low bits
- * are a counter.  The requests of one process arrive in order, so an id is a duplicate unless it is
- * higher than that process's last id.  After a peer restarts, a late request from its old process
- * can still arrive.  So the last id is kept for each of the peer's recent processes. */
+/* Returns true if `peer` has already sent the request with the id `request`.
+ *
+ * The high 32 bits of an id are a random number that identifies the sending process, and the low
+ * bits are a counter.  One process's requests arrive in order, so a new request has a higher id
+ * than the last one from that process.  We keep the last id for each of the peer's recent
+ * processes, because a request from before the peer's restart can still arrive late. */
 bool peers_is_duplicate(struct peer *peer, uint64_t request)
 {
     enum { RUNS = sizeof peer->last_requests / sizeof peer->last_requests[0] };

@@ -1,12 +1,11 @@
 /* peers.h - the table of other nodes: the members, and non-members that were recently in contact.
  * It holds their addresses, and what each module remembers about each of them.
  *
- * A peer is added when a configuration lists it, or when its first message arrives.  For example:
+ * A peer is added when a configuration lists it, or when its first message arrives.  A member,
+ * whether voter or learner, is never evicted from the table.
  *
- *   id  member  last_ms
- *   A   yes     -         a voter or learner, which is never evicted
- *   B   no      10 s ago  was removed, or is in a configuration that has not arrived here yet
- *   C   no      60 s ago  is dropped by the next peers_expire */
+ * A non-member may have been removed from the cluster, or may be in a configuration that has not
+ * reached this node yet.  peers_expire drops a non-member after 60 seconds without contact. */
 #ifndef NODE_PEERS_H
 #define NODE_PEERS_H
 
@@ -46,21 +45,21 @@ struct peer {
     uint64_t refusal_logged_ms; /* When an error about this peer was last logged (peers_may_log). */
     /* When the peer last answered that this node was removed or replaced, or 0 if it never did. */
     uint64_t refused_ms;
-    /* When this node last sent the peer a greeting, to check whether the peer still considers this
-     * node removed or replaced. */
+    /* When this node last sent the peer a message only to find out whether the peer still considers
+     * this node removed or replaced (peers_greet). */
     uint64_t greeted_ms;
 
-    /* True if the peer itself has told this node of a new address.  From then on, addresses in the
-     * replicated state no longer overwrite `raft_addr`. */
+    /* True if the peer has told this node directly that the peer has a new address.  From then on,
+     * addresses in the replicated state no longer overwrite `raft_addr`. */
     bool moved;
-    /* The highest request id received from the peer, kept to detect duplicates.  The peer may have
-     * restarted, so there is one element for each of its last few processes.  The array is a ring,
-     * and `n_runs` counts all processes seen. */
+    /* The highest request id received from the peer, kept to detect duplicates.  Each restart of
+     * the peer begins a new series of ids, so there is one element for each of its last few runs.
+     * The array is a ring buffer, and `n_runs` counts all runs seen so far. */
     uint64_t last_requests[8];
     uint32_t n_runs;
 
-    /* If only some entries of the last append were sent to the peer, this is the index of the last
-     * entry that was sent (outbox.c).  Otherwise it is 0. */
+    /* If outbox.c could send the peer only some of the entries of the last append, this is the
+     * index of the last entry that it sent.  Otherwise it is 0. */
     raft_index truncated_at;
     /* The checksum of the last snapshot that arrived damaged from the peer, or 0.  The next
      * snapshot request includes this checksum, so that the peer creates a new snapshot instead of
@@ -71,10 +70,12 @@ struct peer {
 
     /* On the leader, how quickly the peer acknowledges entries (follower_pacing.c). */
     struct {
-        raft_index timed;   /* The entry whose acknowledgement is being timed, or 0. */
-        uint64_t since_us;  /* When the entry `timed` was sent. */
-        uint64_t ack_us;    /* The average time until an acknowledgement, or 0 if unknown. */
-        uint32_t linger_ms; /* How long the transport may delay entries for the peer. */
+        raft_index timed;  /* The entry whose acknowledgement is being timed, or 0. */
+        uint64_t since_us; /* When the entry `timed` was sent. */
+        uint64_t ack_us;   /* The average time until an acknowledgement, or 0 if unknown. */
+        /* How long the transport may delay entries for the peer, in order to send them in
+         * batches. */
+        uint32_t linger_ms;
     } pace;
 
     /* The peer's part in the current comparison of the members' data (digest_check.c). */
@@ -83,52 +84,59 @@ struct peer {
         enum digest_status answer;
         uint64_t digest;
         bool notified; /* True if the peer was sent the result of the comparison. */
-        bool logged; /* True once this node has logged the message that the peer's data differs. */
+        bool logged;   /* True once this node has logged that the peer's data differs. */
         /* Used after the leader has said that this node's data differs.  True if the peer has the
          * same digest as the leader, and so confirms the leader's verdict. */
         bool confirms;
     } digest;
 
-    /* On the leader, the peer's newest signed acknowledgement.  If the peer later loses entries
-     * that it had acknowledged, the leader uses this signature as proof (lost_writes.c).  `term` is
-     * 0 if there is none. */
+    /* On the leader, the peer's newest signed acknowledgement of log entries.  If the peer later
+     * loses those entries, the leader uses the signature to prove the loss to the peer
+     * (lost_writes.c).  `term` is 0 if there is no acknowledgement. */
     struct {
         raft_term term;
         raft_index index;
         uint64_t proof;
     } receipt;
 
-    /* The peer's last status report, which arrived at `report_ms`.  Its pause_ms is reset to 0 when
-     * the connection is lost. */
+    /* The peer's last status report, which arrived at `report_ms`.  When the connection to the peer
+     * is lost, `report.pause_ms` (the extra time that this node allows for the peer's disk stalls)
+     * is reset to 0. */
     struct member_report report;
     uint64_t report_ms;
     uint64_t report_valid_until_ms;
-    /* The term for which an operator has chosen this peer as the leader.  This node sends the value
-     * to the peer in its status reports. */
+    /* The term for which an operator has chosen this peer as the leader, or 0.  This node tells the
+     * peer of that choice in each status report. */
     raft_term pinned_term;
 
     /* This node's measurements of the peer, such as the round-trip time.  They come from the peer's
      * replies to this node's status reports (health_probes.c). */
     struct {
-        uint64_t sent_us;     /* When the last report was sent. */
-        uint64_t answered_us; /* The time at which the newest answered report was sent. */
+        uint64_t sent_us; /* When the last report was sent. */
+        /* When this node sent the latest status report that the peer has answered. */
+        uint64_t answered_us;
         uint64_t unanswered;
         /* `trips`, `round_trip_us` and `clock_ahead_ms` are outdated from this time on. */
         uint64_t valid_until_ms;
         struct timings trips;
-        uint32_t round_trip_us; /* The minimum of `trips`. */
+        uint32_t round_trip_us; /* The shortest recent round trip, from `trips`. */
         int64_t clock_ahead_ms;
     } probe;
 
-    /* The leader's record of whether the peer keeps up with the log, valid in `term`
-     * (member_health.c).  The leader checks this in rounds.  A round begins at the time `round_ms`,
-     * and the peer must then store the entries up to `round_index` before a timeout passes. */
+    /* The leader's record of whether the peer keeps up with the log (member_health.c).  It is valid
+     * only in the Raft term `term`.
+     *
+     * The leader tests the peer in rounds.  The current round began at the time `round_ms`.  To
+     * keep up, the peer must store the entries up to `round_index` before the round times out. */
     struct health_record {
         raft_term term;
         raft_index round_index;
         uint64_t round_ms, check_ms;
-        bool is_late; /* True if the current round has exceeded the timeout. */
-        /* True if the peer has met the timeout in the last round and so far in the current one. */
+        /* True if the peer has failed to store the entries up to `round_index` within the
+         * timeout. */
+        bool is_late;
+        /* True if the peer stored its entries in time in the previous round of checks, and is not
+         * late in the current round so far. */
         bool keeps_up;
         enum health verdict; /* The peer's health at the last check. */
         uint64_t verdict_ms; /* When `verdict` last changed. */
@@ -165,8 +173,8 @@ void peers_expire(struct node *node, uint64_t now_ms);
  * (membership/split_guard.h).  Only status reports then pass. */
 bool peers_is_frame_fenced(const struct node *node, const struct frame *frame);
 /* Encodes the frame, and queues it for the peer `to`.  `lane` selects the control or the bulk
- * connection.  An `urgent` frame is never delayed for batching.  The frame is dropped if
- * peers_is_frame_fenced returns true for it. */
+ * connection.  An `urgent` frame is never delayed for batching.  If a newer cluster has replaced
+ * this node's cluster, most frames are dropped instead (peers_is_frame_fenced). */
 void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
                 const struct frame *frame);
 /* Returns the state of the connections to and from a peer, or zeros if the peer is unknown. */

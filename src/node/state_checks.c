@@ -1,8 +1,8 @@
-/* state_checks.c - gives the verifier of state files (verify.h) a check that the state machine can
- * load a file.  It also reports damage that a running node finds.
+/* state_checks.c - checks that the state machine can load a state file.  The verifier (verify.h)
+ * calls this check, because valid checksums do not prove that a file's contents are usable.  If the
+ * node installed a snapshot that the state machine rejects, every later start would fail.
  *
- * Valid checksums do not prove that a file's contents are usable.  If the node installed a snapshot
- * that the state machine rejects, every later start would fail. */
+ * This file also reports damage that a running node finds in its state. */
 #include "node_private.h"
 
 #include <holdfast/err.h>

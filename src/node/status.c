@@ -63,10 +63,12 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
         copy_text(out, ADDRESS_MAX + 1, leader != NULL ? leader->http_addr : slice_text(""));
 }
 
-/* Records in `out` why there is no leader.  The witness refuses to vote for this node, because this
- * node lacks the entry at the index `mark`.  The function lists the voters that may have that
- * entry, but are down or cannot lead.  If it finds no such voter, it records nothing, because
- * another voter is about to be elected. */
+/* Call when there is no leader and the witness refuses to vote for this node, because this node
+ * lacks the log entry at the index `mark`.
+ *
+ * Records `mark` in `out`, with the names of the other voters that may have that entry but are down
+ * or cannot lead.  If there is no such voter, records nothing, because one of the other voters is
+ * about to be elected. */
 static void note_refusal(const struct node *node, raft_index mark, struct node_status *out)
 {
     struct node_member members[MEMBERS_MAX];
@@ -227,9 +229,9 @@ uint32_t node_members(const struct node *node, struct node_member *out)
             at->witness || (peer != NULL ? peer->report.witness : node_is_witness(node));
         member->can_lead = at->voter && !member->witness && health_of(node, at->id) <= HEALTH_FULL;
         member->priority = peer != NULL ? peer->report.priority : node->config.leader_priority;
-        /* A member that has moved may be unable to commit its new address to the log until the
-         * others can reach it at that address.  So prefer the address that the member has reported
-         * directly to this node. */
+        /* A member whose address has changed may be unable to commit the new address to the log,
+         * until the other members contact it there.  So prefer the address that the member has
+         * reported directly to this node. */
         if (peer != NULL && peer->moved)
             memcpy(member->raft_addr, peer->raft_addr, sizeof member->raft_addr);
     }

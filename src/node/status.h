@@ -1,5 +1,5 @@
-/* status.h - completes client requests, and adds the node's status, statistics or member list if
- * the request asks for them. */
+/* status.h - completes a client's request.  If the request asks for the node's status, statistics
+ * or member list, this module adds them to the result. */
 #ifndef NODE_STATUS_H
 #define NODE_STATUS_H
 

@@ -1,5 +1,6 @@
-/* claim.c - encodes, signs and ranks claims.  Two processes that run on copies of one data
- * directory exchange claims to decide which of them stops (claim.h). */
+/* claim.c - encodes, signs and compares claims.  A claim is a signed statement that a process is
+ * running.  Two processes that run on copies of one data directory exchange claims to decide which
+ * of them must stop (claim.h). */
 #include "claim.h"
 
 #include <holdfast/hex.h>
@@ -47,8 +48,9 @@ struct claim claim_parse(struct slice text)
 /* Computes a claim's signature: the first 8 bytes of a SHA-256 over `key` and all fields of the
  * claim except the signature.
  *
- * src/node/membership/lost_writes.c signs its receipts with the same key.  A receipt and a claim
- * differ in length, so a signature for one is never valid for the other. */
+ * src/node/membership/lost_writes.c uses the same key to sign other messages, called receipts.  A
+ * receipt has a different length than a claim, so a receipt's signature can never pass as a
+ * claim's, or the reverse. */
 static uint64_t signature_of(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE])
 {
     unsigned char bytes[CLAIM_SIZE], digest[SHA256_DIGEST_LENGTH];
@@ -69,9 +71,10 @@ void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own)
 {
-    /* A faulty peer could make this process sign a claim against itself, and then send that claim
-     * back.  The signature would be valid although no copy is running, so a claim from this process
-     * itself does not count. */
+    /* A claim is a signed statement by which a process tells another that both run on copies of one
+     * data directory (claim.h).  A faulty peer could make this process sign a claim that is
+     * addressed to this process itself, and then send that claim back.  The signature would be
+     * valid although no copy is running.  So ignore a claim that this process has signed. */
     bool is_reflected = claim->process == own;
     return claim->rival == own && !is_reflected && claim->signature == signature_of(claim, key);
 }

@@ -8,13 +8,15 @@
  *
  *     "I am process A, started at 10:00, in term 3 with commit index 90; my rival is process B."
  *
- * Signing needs the data directory's secret key, so the signer has the same directory or a copy.  B
- * chose its process number at random after it had locked its directory, so no earlier process on
- * B's directory can have named B.  The claim therefore proves to B that a copy is running at the
- * same time.  B stops if A's claim ranks higher than its own (claim_outranks).
+ * This claim proves to B that a copy is running at the same time:
+ *   - Signing needs the data directory's secret key.  So A ran either on B's own directory or
+ *     on a copy of it.
+ *   - The claim names B by a random number, which B chose only after locking its directory.
+ *     No earlier process on that directory could have known the number.  So A runs on a copy.
  *
- * A process's rank never falls, and a stopped process signs nothing.  So A and B cannot both stop,
- * however long their claims are delayed, and whichever nodes relay them. */
+ * B then compares the facts in A's claim with its own (claim_outranks), and stops if A ranks
+ * higher.  A process's rank never falls, and a stopped process signs nothing.  So A and B cannot
+ * both stop, however long their claims are delayed, and whichever nodes relay them. */
 #ifndef PEER_CLAIM_H
 #define PEER_CLAIM_H
 
@@ -23,15 +25,18 @@
 #include <holdfast/slice.h>
 
 struct claim {
-    /* The random number that identifies the signing process.  It is 0 in an empty claim. */
+    /* The random number that identifies the process that has signed this statement.  It is 0 if the
+     * struct holds no statement. */
     uint64_t process;
     uint64_t started_ms; /* The wall-clock time at which the signing process started. */
-    /* 1 if the signing process has taken part in the cluster, and 0 otherwise.  It has taken part
-     * once it is allowed to send messages and has known a leader. */
+    /* 1 if the process that signed this claim has been active in the cluster, and 0 otherwise.  A
+     * process counts as active once it is allowed to send messages to other nodes and has known a
+     * leader. */
     uint64_t has_acted;
     raft_term term;
     raft_index commit;
-    /* The `process` number of the other process, to which the claim is addressed. */
+    /* The claim is addressed to a second process with the same member id.  This is the random
+     * number that identifies that second process. */
     uint64_t rival;
     uint64_t signature;
 };
@@ -45,19 +50,20 @@ enum {
 /* Computes `claim->signature` over the other fields, with the data directory's secret key. */
 void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]);
 /* Returns true if `claim` proves that another process is running on a copy of this data directory.
- * The claim must be signed with this directory's `key`, must come from another process, and must
- * have `rival` equal to `own`.  `own` is the random number that identifies this process. */
+ * The claim must be signed with this directory's `key`, and must come from another process.  It
+ * must also be addressed to this process: `claim->rival` must equal `own`, the random number that
+ * identifies this process. */
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own);
-/* Compares the claims of two processes that run on copies of one data directory.  Returns true if
- * the signer of `a` should keep running, and the signer of `b` should stop.  The criteria are, in
- * order:
+/* Compares the signed statements (claims) of two processes that run on copies of one data
+ * directory.  Returns true if the signer of `a` should keep running, and the signer of `b` should
+ * stop.  The criteria are, in order:
  *
- *   1. A process that has taken part in the cluster wins over one that has not.  A fresh
- *      copy's term and start time are unreliable: a copy of a sole voter elects itself, and a
- *      cloned machine's clock may be behind.
- *   2. The higher term wins, then the higher commit index.  The process that is behind lacks
- *      votes or acknowledgements that were given in the member's name.
+ *   1. A process that has taken part in the cluster wins over one that has not.  This comes
+ *      first because a fresh copy's term and start time are unreliable.  A copy of a sole voter
+ *      elects itself, which raises its term, and a cloned machine's clock may be behind.
+ *   2. The higher term wins, then the higher commit index.  The process that is behind does not
+ *      know of all votes or acknowledgements that were given under this member's id.
  *   3. The process that started earlier wins. */
 bool claim_outranks(const struct claim *a, const struct claim *b);
 

@@ -1,10 +1,12 @@
-/* frame_body.h - what incoming and outgoing peer connections share: the constants of the protocol,
- * this node's endpoint, and the functions that write and deliver bodies.
+/* frame_body.h - the code that incoming and outgoing peer connections share: the protocol's
+ * constants, this node's own settings and state (struct endpoint), and the functions that write and
+ * deliver batches of messages.
  *
- * A connection begins with a greeting, which is an HTTP request to upgrade the connection.  After
- * that it is a stream, on which one node sends bodies, each prefixed with its length.  A body is an
- * envelope that names sender and receiver, followed by frames (encoded messages).  The other node
- * sends back only short answers (enum answer).  docs/internals/PROTOCOL.md has the details. */
+ * A connection begins with an HTTP upgrade request, called the greeting.  After that, one node
+ * sends batches of messages, called bodies, each prefixed with its length.  A body consists of a
+ * header that names sender and receiver (the envelope), followed by encoded messages (frames).  The
+ * other node sends back only short answers (enum answer).  docs/internals/PROTOCOL.md has the
+ * details. */
 #ifndef PEER_FRAME_BODY_H
 #define PEER_FRAME_BODY_H
 
@@ -27,9 +29,11 @@
 /* This header holds a random number that the sending process chose at startup.  If two processes
  * run as the same member, the number tells them apart. */
 #define PROCESS_HEADER "Holdfast-Process"
-/* If two processes run on copies of one data directory, they exchange signed claims to decide which
- * one stops (claim.h).  CLAIM_HEADER holds the sender's own claim.  RIVAL_HEADER relays the claim
- * of a process that runs on a copy of the receiver's directory. */
+/* Two processes may run on copies of one data directory.  To decide which of them must stop, they
+ * exchange signed statements about themselves, called claims (claim.h).
+ *
+ * CLAIM_HEADER holds the sender's own claim.  In RIVAL_HEADER, the sender passes on the claim of a
+ * third process, which runs on a copy of the receiver's data directory. */
 #define CLAIM_HEADER "Holdfast-Claim"
 #define RIVAL_HEADER "Holdfast-Rival"
 
@@ -38,24 +42,26 @@
 #define CONTESTED_CODE "contested"
 
 /* Messages flow in only one direction on a peer connection.  The receiving node sends back only
- * short answers.  This enum is the first byte of an answer. */
+ * short answers, each of which begins with one of these bytes. */
 enum answer {
     /* The receiver is alive and is reading the sender's messages. */
     ANSWER_PROGRESS,
-    /* Asks the sender to replace a connection that the receiver opened, because the receiver's
-     * certificates or keys have changed since then. */
+    /* The receiver had opened this connection itself, and its certificates or keys have changed
+     * since then.  It asks the sender to replace the connection. */
     ANSWER_RENEW,
-    /* Asks the sender to open a connection for the opposite direction, because the receiver cannot
-     * connect to the sender.  The byte is ANSWER_CALL plus an enum lane, which selects the control
-     * or the bulk connection.  A random 8-byte ticket follows, which the sender must present on the
-     * new connection. */
+    /* The node that receives messages on this connection cannot connect to their sender.  So it
+     * asks the sender to open a second connection, for messages in the opposite direction.
+     *
+     * The answer's first byte is ANSWER_CALL plus an enum lane, which selects the control or the
+     * bulk connection.  A random 8-byte number follows, which the sender must present on the new
+     * connection. */
     ANSWER_CALL,
     /* Confirms that a block of padding has arrived.  The sender uses padding to test whether large
      * messages get through (path_check.h). */
     ANSWER_PADDING = ANSWER_CALL + LANES,
-    /* Tells the sender that a second process uses its member id.  A signed statement from that
-     * process follows, called a claim (claim.h).  The sender must respond with its own claim, in
-     * place of a batch of messages. */
+    /* Tells the sender that a second process uses the sender's member id.  This byte is followed by
+     * the second process's claim, a signed statement that identifies that process (claim.h).  The
+     * sender must respond with its own claim, which it sends in place of a batch of messages. */
     ANSWER_CHALLENGE,
 };
 enum { TICKET_ANSWER_SIZE = 1 + sizeof(uint64_t), CHALLENGE_ANSWER_SIZE = 1 + CLAIM_SIZE };
@@ -92,8 +98,8 @@ struct endpoint {
 /* Schedules on_iteration_end (transport.c) for the end of the event loop's current iteration.  That
  * callback sends the queued messages, and reports failed connections to the node. */
 void endpoint_wake(struct endpoint *endpoint);
-/* Returns a counter that changes whenever this node's certificates or cluster keys change.  Returns
- * 0 without TLS. */
+/* Returns a counter that changes whenever this node's TLS certificates or shared TLS keys change.
+ * Returns 0 without TLS. */
 unsigned endpoint_tls_generation(const struct endpoint *endpoint);
 /* Limits a recurring log line to one in ten seconds.  Returns true if the line may be logged now,
  * and then stores the current time in `*last_ms`. */
@@ -115,11 +121,13 @@ struct http_tunnel *endpoint_upgrade(struct endpoint *endpoint, raft_id from,
                                      struct http_request *request,
                                      const struct http_tunnel_events *events);
 
-/* What the connection and its HTTP headers reveal about the node that sends on it. */
+/* Describes the peer that sends messages on a connection, as far as the connection and its HTTP
+ * headers identify that peer. */
 struct sender {
-    /* The id that each envelope must name as its sender, or 0 to accept any node. */
+    /* The node id that each batch of messages on the connection must name as its sender, or 0 to
+     * accept any node. */
     raft_id expected;
-    /* The address that the sender advertises, or "" if it is unknown. */
+    /* The Raft address at which the sender says that it can be reached, or "" if it is unknown. */
     char raft_addr[ADDRESS_MAX + 1];
     uint64_t process; /* The random id of the sender's process, or 0 if it is unknown. */
 };
@@ -135,9 +143,9 @@ void body_envelope(struct endpoint *endpoint, raft_id to, uint32_t n_frames, uns
  * of `queue`.  Those frames are removed from the queue. */
 void body_write(struct endpoint *endpoint, raft_id to, struct frame_queue *queue, uint32_t n_frames,
                 struct evbuffer *out);
-/* Checks the envelope of a received batch of messages, and passes the messages to the node.  Takes
- * over the caller's reference to `body`.  If the result is VERDICT_REFUSED, `why` (REFUSAL_MAX
- * bytes) holds the reason.  Otherwise `*from` is the sender's id. */
+/* Checks the envelope (the header) of a received batch of messages, and passes the messages to the
+ * node.  Takes over the caller's reference to `body`.  If the result is VERDICT_REFUSED, `why`
+ * (REFUSAL_MAX bytes) holds the reason.  Otherwise `*from` is the sender's id. */
 enum verdict body_deliver(struct endpoint *endpoint, struct blob *body, const struct sender *sender,
                           raft_id *from, char *why);
 

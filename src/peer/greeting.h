@@ -11,16 +11,19 @@
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
 
-/* The headers contain one address and up to two signed statements about a process (claim.h).  384
- * bytes are enough for all header names and the remaining short values. */
+/* The headers contain one address and up to two claims.  A claim is a signed statement that
+ * identifies a node's running process (claim.h).  384 bytes are enough for all header names and the
+ * remaining short values. */
 enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };
 
-/* Writes the request's header lines to `out`.  `extra` holds additional lines, or is "".
+/* Writes the header lines of the request that opens a connection to a peer to `out`.  `extra` holds
+ * additional lines, or is "".
  *
- * `rival` is either empty, or a signed claim (claim.h) from the process that this node has accepted
- * as the peer.  The request may instead reach a second process that runs on a copy of the peer's
- * data directory.  The claim then tells that copy that the original is running.  If the copy cannot
- * connect to this node, it has no other way to learn that. */
+ * `rival` may be empty.  Otherwise it is a signed statement (claim.h) from the peer's process that
+ * this node has accepted, and proves that this accepted process is running.  The request carries
+ * the statement in case it reaches a second process, which runs on a copy of the peer's data
+ * directory.  If the second process cannot connect to this node, it has no other way to learn of
+ * the first. */
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
                             const struct claim *rival, char out[GREETING_HEADERS_MAX]);
 
@@ -31,16 +34,18 @@ void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
 bool greeting_is_answered_by_node(const struct http_client_response *response);
 /* Returns true if the peer says that it is connected to another process with this node's id. */
 bool greeting_is_contested(const struct http_client_response *response);
-/* If another process runs with this node's id, the peer relays that process's signed statement, its
- * claim (claim.h).  Returns the claim, or an empty one if the response has none. */
+/* Returns the claim in the peer's response, or an empty claim if there is none.  A claim is a
+ * signed statement from a second process that runs with this node's id, which the peer relays
+ * (claim.h). */
 struct claim greeting_rival(const struct http_client_response *response);
 /* Returns the random number that identifies the responding process, or 0 if the response has
  * none. */
 uint64_t greeting_process(const struct http_client_response *response);
-/* Describes the peer process that sent `response`, so that incumbent_judge can decide whether this
- * node may talk to it.  Returns a zeroed struct if the responder is not the member `id` of this
- * cluster.  The caller refuses such a responder later, when it checks the responder's identity (its
- * envelope). */
+/* Returns a description of the peer process that sent `response`.  incumbent_judge uses the
+ * description to decide whether this node may talk to that process.
+ *
+ * Returns a zeroed struct if the response is not from the member `id` of this cluster.  The caller
+ * refuses that responder later, when it checks the ids in the response's body. */
 struct applicant greeting_applicant(const struct endpoint *endpoint, raft_id id,
                                     const struct http_client_response *response);
 

@@ -4,12 +4,13 @@
  * the peer sends batches of messages ("bodies"), each with a length prefix.  Tools and tests may
  * instead send one body in a plain POST.
  *
- * The node never replies to a message on the connection that delivered it.  Replies use the node's
- * own connection to the peer (outbound_link.c), so a program that replays recorded requests
- * receives nothing.
+ * This node never replies to a message on the connection that delivered it.  Replies use this
+ * node's own connection to the peer (outbound_link.c).  So someone who replays recorded requests
+ * never sees the replies.
  *
- * If this node cannot connect to a peer, it asks the peer to open that connection instead.  This
- * file also implements these "call backs" (inbound.h). */
+ * If this node cannot connect to a peer, it asks the peer to connect to this node instead, and
+ * sends its messages over that connection.  This file also implements these "call backs"
+ * (inbound.h). */
 #include "inbound.h"
 
 #include "claim.h"
@@ -55,11 +56,12 @@ struct stream {
     struct endpoint *endpoint;
     const struct peer_table *peers;
     struct bufferevent *bev;
-    /* Owns `bev` if the peer opened the connection.  It is NULL if this node opened the connection
-     * at the peer's request. */
+    /* If the peer opened the connection, this tunnel owns `bev`.  If this node opened the
+     * connection at the peer's request, the field is NULL. */
     struct http_tunnel *tunnel;
-    /* Used only if this node opened the connection.  It is the last seen value of
-     * endpoint_tls_generation, which changes when the certificates or keys change. */
+    /* The value of endpoint_tls_generation at the last check.  If the current value differs, the
+     * certificates or keys have changed since.  This field is used only if this node opened the
+     * connection. */
     unsigned tls_generation;
     struct sender sender;
     bool pinged; /* True if a ping has arrived and has not been answered yet. */
@@ -68,8 +70,8 @@ struct stream {
     uint64_t answered_ms;
 };
 
-/* `code` and `message` always come from this program and contain no special characters, so they
- * need no JSON escaping. */
+/* Formats the JSON body of an HTTP error on the raft port.  `code` and `message` always come from
+ * this program and contain no special characters, so they need no JSON escaping. */
 size_t inbound_error_body(void *transport, int status, const char *code, const char *message,
                           char *out, size_t size)
 {
@@ -133,8 +135,8 @@ static void answer_with_ticket(struct stream *stream, unsigned type, uint64_t ti
     answer(stream, bytes, sizeof bytes);
 }
 
-/* A ping is a length prefix of zero.  Discards consecutive pings 64 at a time, so that a peer that
- * floods this node with pings costs little CPU time. */
+/* Discards the pings at the start of `input`, 64 at a time, so that a flood of pings from a peer
+ * costs little CPU time.  A ping is an empty message: just a length prefix of zero. */
 static void skip_pings(struct evbuffer *input)
 {
     static const unsigned char pings[64 * LENGTH_PREFIX_SIZE];
@@ -144,9 +146,10 @@ static void skip_pings(struct evbuffer *input)
         evbuffer_drain(input, sizeof next);
 }
 
-/* Removes the next body (a batch of messages) from `input` and returns it, after handling any pings
- * and padding before it.  Returns NULL if no complete body has arrived yet.  If the length prefix
- * is too large, sets `*invalid` and returns NULL. */
+/* Removes the next body (a batch of messages) from `input` and returns it.  Pings, and the padding
+ * blocks with which the peer tests the network path, are handled on the way.  Returns NULL if no
+ * complete body has arrived yet.  If a length prefix is too large, sets `*invalid` and returns
+ * NULL. */
 static struct blob *next_body(struct stream *stream, struct evbuffer *input, bool *invalid)
 {
     uint32_t size;
@@ -173,9 +176,11 @@ static struct blob *next_body(struct stream *stream, struct evbuffer *input, boo
     return NULL;
 }
 
-/* Sends one byte to show the sender that this node is still reading.  That byte answers all pings
- * that were just read.  On a slow link, pings can be stuck behind large messages.  So while any
- * input arrives, the byte is also sent at regular intervals without a ping. */
+/* Sends one byte back to the peer, to show that this node is still reading the connection.  The
+ * byte answers all pings that were just read.
+ *
+ * On a slow link, the peer's pings can be stuck behind large messages.  So as long as any input
+ * arrives, the byte is also sent at regular intervals, even if no ping was read. */
 static void report_progress(struct stream *stream)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -206,11 +211,13 @@ static bool is_evicted(const struct stream *stream)
     return peer != NULL && incumbent_excludes(&peer->address.incumbent, stream->sender.process);
 }
 
-/* Records that the peer's accepted process (the incumbent) is alive.
+/* Records that the incumbent is alive.  The incumbent is the process that this node currently
+ * accepts as the peer (incumbent.h).
  *
- * If a second process uses the peer's id, this node sends the incumbent a challenge (incumbent.h).
- * The challenge or its answer can be lost when a connection breaks.  So while the answer is
- * outstanding, each ping from the peer makes this node repeat the challenge. */
+ * If a second process appears with the peer's id, this node sends the incumbent a challenge, which
+ * the incumbent must answer to keep its place.  The challenge or its answer can be lost when a
+ * connection breaks.  So until the answer arrives, each ping from the incumbent makes this node
+ * repeat the challenge. */
 static void note_input(struct stream *stream)
 {
     struct incumbent *incumbent = incumbent_of(stream);
@@ -223,10 +230,12 @@ static void note_input(struct stream *stream)
     }
 }
 
-/* Passes a received batch of messages to the node, and releases the reference to `body`.  A body of
- * exactly CLAIM_SIZE bytes is not a batch, but a signed claim.  This node asks the sender for one
- * when a second process appears with the sender's id (incumbent.h).  Returns false if the node no
- * longer accepts the sender. */
+/* Passes a received batch of messages to the node, and releases the reference to `body`.  Returns
+ * false if the node no longer accepts the sender.
+ *
+ * A body of exactly CLAIM_SIZE bytes is not a batch, but a *claim*: a signed statement that the
+ * sender is still running.  This node asks the sender for a claim when a second process appears
+ * with the sender's id (incumbent.h). */
 static bool take_body(struct stream *stream, struct blob *body)
 {
     _Static_assert((int)CLAIM_SIZE < (int)ENVELOPE_SIZE, "a claim is recognized by its size");
@@ -401,10 +410,11 @@ static void ask_for_call(struct endpoint *endpoint, const struct peer_links *pee
     }
 }
 
-/* Checks whether this node's certificates or keys have changed since it opened the connection.  If
- * so, the connection must be replaced.  This node only receives on it, and only the sender can
- * replace a connection without losing messages, so the function asks the peer to replace it.
- * Returns false if the peer's credentials are no longer accepted. */
+/* Checks whether this node's TLS certificates or keys have changed since it opened the connection.
+ * If so, asks the peer to replace the connection.  The peer must do that because it is the sender
+ * here, and only the sender can switch connections without losing messages.
+ *
+ * Returns false if the new TLS settings no longer accept the peer. */
 static bool check_tls(struct stream *stream)
 {
     unsigned generation = endpoint_tls_generation(stream->endpoint);
@@ -415,9 +425,10 @@ static bool check_tls(struct stream *stream)
     return tls_is_accepted(stream->endpoint->config.tls, stream->bev);
 }
 
-/* Reads from a connection that this node opened because the peer asked for one.  If the peer is no
- * longer accepted, this node closes the connection, and resets its outgoing links to the peer as
- * well.  Otherwise the peer would at once use those links to ask for a new connection. */
+/* Reads from a connection that this node opened because the peer asked for one.  If the peer's
+ * credentials or messages are rejected, closes the connection.  This node's outgoing links to the
+ * peer are then reset too, because the peer would otherwise use them at once to ask for a new
+ * connection. */
 static void on_reverse_connection_read(struct bufferevent *bev, void *arg)
 {
     struct stream *stream = arg;
@@ -443,8 +454,8 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
     struct endpoint *endpoint = call->link->endpoint;
     struct sender sender = { .expected = call->link->to->id, .process = process };
     struct stream *stream = add_stream(endpoint, call->peers, &sender);
-    /* The peer pings several times within this read timeout, so the timeout closes the connection
-     * only if the peer is gone. */
+    /* The peer sends several pings within `response_timeout_ms`.  So that time can serve as the
+     * read timeout: it closes the connection only if the peer is gone. */
     uint32_t ms = endpoint->config.response_timeout_ms;
     stream->bev = bev;
     stream->tls_generation = call->tls_generation;
@@ -456,9 +467,9 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
 
 /* ---- Handling the HTTP request that opens a connection */
 
-/* Returns true if the sender's TLS certificate is valid for two hosts: the one that the sender
- * advertises, and the one that this node has on record for that member.  This keeps a member from
- * using its own valid certificate to impersonate another member. */
+/* Returns true if the sender's TLS certificate is valid both for the host that the sender
+ * advertises, and for the host that this node has on record for the sender's member id.  This keeps
+ * a member from using its own valid certificate to impersonate another member. */
 static bool certificate_matches(const struct peer_links *peer, struct http_request *request,
                                 const struct sender *sender)
 {

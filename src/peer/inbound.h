@@ -15,10 +15,9 @@ bool inbound_is_for_peers(const struct http_request *request);
  * request asks for an upgrade, the connection stays open for the peer's messages. */
 void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
                      struct http_request *request);
-/* This node talks to only one process for each peer id, and incumbent.h decides which one.  This
- * function carries out those decisions.  It closes the connections of processes that were replaced.
- * It also sends any pending challenges, which ask a peer's current process to prove that it is
- * still running. */
+/* Enforces the rule that this node talks to only one process for each peer id; incumbent.h decides
+ * which one.  Closes the connections of peer processes that were replaced.  Also sends any pending
+ * challenges, which ask a peer's current process to prove that it is still running. */
 void inbound_enforce_incumbents(struct endpoint *endpoint, struct peer_table *peers);
 void inbound_close_all(struct endpoint *endpoint);
 /* Replies with status 404, for a path that this node does not serve on its raft port. */
@@ -42,9 +41,9 @@ size_t inbound_error_body(void *arg, int status, const char *code, const char *m
  * keeps trying B's address, and returns to a connection of its own when B answers there.  A node
  * learns that a peer refuses it only on connections that it opened for its own messages. */
 
-/* If this node cannot connect to a peer, asks that peer to open the connection instead (a call
- * back).  Also opens the connections that peers have requested in this way.  Call at the end of
- * each event loop iteration. */
+/* Handles both sides of "calling back".  If this node cannot connect to a peer, it asks the peer to
+ * open the connection instead.  If a peer has asked this node to do so, this node opens the
+ * connection.  Call at the end of each event loop iteration. */
 void call_back_run(struct endpoint *endpoint, struct peer_table *peers);
 
 #endif

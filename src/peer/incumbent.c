@@ -13,9 +13,12 @@ static bool is_gone(const struct incumbent *incumbent, uint64_t now_ms, uint32_t
            has_timed_out(incumbent->challenged_ms, now_ms, timeout_ms);
 }
 
-/* Schedules a challenge, which asks the connected process to prove that it is alive by signing a
- * claim against the newcomer, `applicant`.  The newcomer keeps reconnecting, and each attempt ends
- * up here.  An unanswered challenge therefore keeps its start time, or it would never time out. */
+/* Schedules a challenge to the peer's currently accepted process, because a second process,
+ * `applicant`, has connected with the same member id.  To prove that it is still alive, the
+ * accepted process must answer with a signed statement (claim.h).
+ *
+ * The applicant keeps reconnecting, and each attempt calls this function.  So an unanswered
+ * challenge keeps its original start time.  Otherwise it would never time out. */
 static void issue_challenge(struct incumbent *incumbent, const struct applicant *applicant,
                             uint64_t now_ms)
 {
@@ -31,10 +34,11 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
                                        const struct applicant *applicant, uint64_t now_ms,
                                        uint32_t timeout_ms)
 {
-    /* This check only looks for a second process that runs on a copy of the connected peer's data
-     * directory.  An applicant with another directory id (`incarnation`) is not a copy, so it is
-     * admitted here.  The node refuses that applicant later with a more helpful reason, because the
-     * configuration records a different directory for the member. */
+    /* `applicant` is a process that connects with the member id of an already connected process,
+     * the `incumbent`.  We only want to detect an applicant that runs on a copy of the incumbent's
+     * data directory.  An applicant with a different directory id (`incarnation`) is not a copy, so
+     * it is admitted here.  A later check against the cluster's configuration refuses it with a
+     * more helpful reason. */
     if (!incumbent_excludes(incumbent, applicant->process) ||
         applicant->incarnation != incumbent->incarnation || is_gone(incumbent, now_ms, timeout_ms))
         return APPLICANT_ADMITTED;
@@ -52,10 +56,12 @@ void incumbent_accept(struct incumbent *incumbent, const struct applicant *appli
                                      .must_evict = incumbent->process != 0 };
 }
 
-/* A second process has appeared under the peer's id, so this node has challenged the connected
- * process to show that it is alive.  The answer counts only if it names that second process as its
- * rival.  An answer to an earlier challenge proves nothing, because the connected process may have
- * died since signing it. */
+/* Handles the peer's answer to a challenge.  This node sends a challenge when a second process
+ * appears under a peer's id: the process that is already connected must then show that it is alive.
+ *
+ * The answer is a signed statement, and counts only if its `rival` field names that second process.
+ * An answer to an earlier challenge proves nothing, because the connected process may have died
+ * since signing it. */
 void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer)
 {
     if (answer->process != incumbent->process || answer->rival != incumbent->challenge.process)

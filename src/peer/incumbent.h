@@ -1,19 +1,21 @@
 /* incumbent.h - a node talks to only one process of each peer at a time.  That process is the
  * *incumbent*.
  *
- * If another process, the newcomer, appears with the same member id, then either the peer has
- * restarted, or a copy of its data directory has been started, for example on a cloned machine.
- * The incumbent's open connections do not prove that it is alive: a dead process's connections may
- * linger, and a proxy may still deliver their data.  So the node challenges the incumbent to sign a
- * claim against the newcomer (claim.h):
+ * Another process, the *newcomer*, may connect with the same member id.  Then either the peer has
+ * restarted, or someone has started a copy of its data directory, for example on a cloned machine.
  *
- *   if the incumbent                             then the newcomer
- *   has no stream, or is silent for a timeout    replaces the incumbent
- *   has not answered the challenge yet           waits
- *   has not answered it within a timeout         replaces the incumbent
- *   has answered                                 is refused, and is sent the incumbent's claim
+ * To tell which, the node must find out whether the incumbent is still alive.  Open connections do
+ * not prove that: a dead process's connections may linger, and a proxy may still deliver their
+ * data.  So the node sends the incumbent a challenge.  The incumbent must answer with a *claim*, a
+ * signed statement that names the newcomer (claim.h).
  *
- * A refused newcomer either stops, or returns a claim that makes the incumbent stop.
+ *   if the incumbent                           then the newcomer
+ *   is disconnected, or silent for a timeout   replaces the incumbent
+ *   has not answered the challenge yet         waits
+ *   has not answered it within a timeout       replaces the incumbent
+ *   has answered                               is refused, and is sent the incumbent's claim
+ *
+ * A refused newcomer either stops, or sends back a claim of its own that makes the incumbent stop.
  *
  * This module only makes the decisions.  inbound.c and outbound_link.c own the connections. */
 #ifndef PEER_INCUMBENT_H
@@ -24,28 +26,31 @@
 #include <holdfast/raft.h>
 
 struct incumbent {
-    /* The random id of the peer's process that this node talks to, or 0 if none has been accepted
-     * yet. */
+    /* Each process picks a random id for itself.  This is the id of the peer process that this node
+     * has accepted and talks to, or 0 if none has been accepted yet. */
     uint64_t process;
     raft_incarnation incarnation; /* The id of the accepted process's data directory. */
-    /* When data from the accepted process last arrived, or 0 if it has no connection to this
-     * node. */
+    /* The time at which data last arrived from the peer's `process`, or 0 if that process has no
+     * connection to this node. */
     uint64_t heard_ms;
 
-    /* A newcomer is a second process that appears under this peer's id.  This is its signed claim
-     * (claim.h), which this node relays to the accepted process as a challenge.  Until the newcomer
-     * has sent a claim, only `challenge.process` is set.  If that field is 0, there is no
-     * newcomer. */
+    /* Describes the newcomer, a second process that has appeared with this peer's id.
+     * `challenge.process` identifies the newcomer, and is 0 if there is none.  The other fields are
+     * set once the newcomer has sent its claim, a signed statement about itself (claim.h).  This
+     * node relays the claim to the accepted process, which must answer it. */
     struct claim challenge;
-    /* When the oldest unanswered challenge was issued, or 0 if no challenge is unanswered. */
+    /* When this node sent the oldest challenge that the accepted process has not answered yet, or 0
+     * if there is none.  A challenge asks the process to prove that it is still alive. */
     uint64_t challenged_ms;
-    /* The signed claim (claim.h) that the incumbent process sent in reply to the last answered
-     * challenge, or an empty claim. */
+    /* The signed claim (claim.h) with which the accepted process last answered a challenge, and so
+     * proved that it is still running.  Empty if there is no answer. */
     struct claim answer;
 
-    /* These flags request work from inbound_enforce_incumbents, which clears them. */
-    bool must_challenge; /* Send `challenge` to the incumbent process. */
-    bool must_evict;     /* Close the connections of the process that was replaced. */
+    /* The next two flags ask inbound_enforce_incumbents to do something.  That function clears
+     * them. */
+    /* True if `challenge` must be sent to the peer's currently accepted process (the incumbent). */
+    bool must_challenge;
+    bool must_evict; /* Close the connections of the peer's previous process. */
 };
 
 /* Describes the process at the other end of a new connection.  The fields come from that process's
@@ -55,20 +60,22 @@ struct applicant {
      * number and are always admitted. */
     uint64_t process;
     raft_incarnation incarnation;
-    /* If this process knows of another process that runs on a copy of its data directory, this is
-     * its signed claim against that rival (claim.h).  Otherwise the claim is empty. */
+    /* The remote process may know that a second process is running on a copy of its data directory.
+     * It then sends a signed statement that names the second process, to settle which of the two
+     * must stop (claim.h).  Otherwise this field is empty. */
     struct claim claim;
 };
 
 enum admission_verdict {
-    /* No other process of this member prevents the applicant from connecting.  The caller must let
-     * the node check the applicant's identity, and then call incumbent_accept. */
+    /* The process that wants to connect (the applicant) may do so, because no other process with
+     * the same member id is in the way.  The caller must let the node check the applicant's
+     * identity, and then call incumbent_accept. */
     APPLICANT_ADMITTED,
-    /* Another process of this member is connected, but may be dead.  The applicant must try again
-     * later. */
+    /* Another process with the same member id is already connected, but may be dead.  The newly
+     * connecting process (the applicant) must try again later. */
     APPLICANT_WAITS,
-    /* Another process of this member has proved that it is alive, so the applicant is refused.
-     * That process's signed statement (claim.h) is in `incumbent->answer`. */
+    /* Another process with the applicant's member id has proved that it is alive, so the applicant
+     * is refused.  The proof is a signed statement (claim.h), and is in `incumbent->answer`. */
     APPLICANT_REFUSED,
 };
 
@@ -82,10 +89,12 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
  * that role, sets `must_evict` so that its connections get closed.  Call only after incumbent_judge
  * has admitted the applicant. */
 void incumbent_accept(struct incumbent *incumbent, const struct applicant *applicant);
-/* Records the signed claim with which the connected process has answered a challenge. */
+/* Records the answer of the peer's connected process to a challenge.  This node sends a challenge
+ * when a second process appears with the same member id.  The signed answer (claim.h) shows that
+ * the connected process is still alive. */
 void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer);
-/* Returns true if this node has accepted a different process than `process` for this peer.
- * Connections to `process` must then be closed. */
+/* Returns true if this node has accepted some process as the peer, and that process is not
+ * `process`.  Connections to `process` must then be closed. */
 bool incumbent_excludes(const struct incumbent *incumbent, uint64_t process);
 
 #endif

@@ -2,18 +2,20 @@
  * and reconnecting with backoff.
  *
  * The connection begins with a greeting: an HTTP upgrade request that identifies this node.  If the
- * peer accepts with status 101, HTTP ends.  The connection then carries bodies.  A body is a batch
- * of frames (encoded messages), and is prefixed with its size.  No frame is sent before the peer
- * has accepted.  So if a greeting fails, the queued frames have certainly not been sent.
+ * peer accepts with status 101, HTTP ends.  The connection then carries batches of frames (encoded
+ * messages).  Each batch is called a body, and is prefixed with its size.  No frame is sent before
+ * the peer has accepted.  So if a greeting fails, the queued frames have certainly not been sent.
  *
- * A size of 0 is a ping, which the peer answers.  On a slow link, pings can be stuck behind a large
- * body, so the peer also sends answers while it receives such a body.  If several pings in a row
- * get no answer, the connection is closed.
+ * A size of 0 is a ping, which the peer answers.  If several pings in a row get no answer, the
+ * connection is closed.  On a slow network, pings can be stuck behind a large body.  So while the
+ * peer receives a large body, it sends answers without waiting for the pings.
  *
- * When certificates or keys have changed, the connection is renewed without losing frames.  The
- * link stops sending, waits until the peer has read everything and closed its end, and connects
- * again.  A connection that the peer opened is replaced in the same way, as soon as this node can
- * connect to the peer itself. */
+ * When certificates or keys have changed, the connection is replaced without losing frames.  This
+ * node stops sending, waits until the peer has read everything and closed its end, and connects
+ * again.
+ *
+ * If this node cannot connect, the peer may open the connection instead.  This node replaces that
+ * connection too, with the same steps, as soon as it can connect to the peer itself. */
 #include "outbound_link.h"
 
 #include "claim.h"
@@ -39,11 +41,11 @@
 enum {
     CONTROL_FRAMES_MAX = 256,
     CONTROL_BYTES_MAX = 1024 * 1024,
-    /* The bulk connection's queue has room for one message per client write that a node may have
-     * pending. */
+    /* The most messages in the queue of the bulk connection.  The limit allows one message for each
+     * client write that a node may have pending. */
     BULK_FRAMES_MAX = 16 * 1024,
-    /* The bulk queue has room for three messages of the maximum size: a log entry, a write's result
-     * and a forwarded write. */
+    /* The queue of the bulk connection, which carries the large messages, has room for three
+     * messages of the maximum size: a log entry, a write's result and a forwarded write. */
     BULK_BYTES_MAX = 3 * PEER_BODY_MAX,
     /* While the connection's output buffer holds this many bytes, further messages stay in the
      * queue. */
@@ -52,8 +54,9 @@ enum {
     LINGER_BYTES = 64 * 1024,
     BACKOFF_MIN_MS = 50, /* The first delay before a reconnect.  Each further failure doubles it. */
     BACKOFF_MAX_MS = 1000,
-    /* If the peer rejected our first cluster key and the connection uses another key, the link
-     * reconnects after this many ping intervals to try the first key again. */
+    /* While the cluster's shared TLS secret is being rotated, a node has several keys.  If the peer
+     * rejected our first key, the connection uses a later one.  After this many ping intervals, the
+     * link reconnects to try the first key again. */
     KEY_TICKS = 8,
     IO_SIZE = 1024 * 1024,
 };
@@ -86,7 +89,8 @@ static void disconnect(struct link *link)
     http_client_cancel(link->probe);
     link->greeting = NULL;
     link->probe = NULL;
-    /* Clear the field first, so that on_tunnel_closed does not treat this close as a failure. */
+    /* Clear `link->tunnel` before closing the tunnel, so that on_tunnel_closed does not treat the
+     * close as a failure. */
     link->tunnel = NULL;
     if (tunnel != NULL) {
         http_tunnel_close(tunnel);
@@ -172,9 +176,9 @@ static void fail(struct link *link)
 
 /* ---- Detecting that the network drops large packets (path_check.h) */
 
-/* Returns true if the control connection to the peer works.  That connection uses only small TCP
- * segments.  If it works while the bulk connection (for log entries) is stuck, the peer is fine,
- * and the network probably drops large packets. */
+/* Returns true if the control connection to the peer works.  Each peer has a control connection,
+ * which uses only small TCP segments, and a bulk connection for log entries.  If only the bulk
+ * connection is stuck, the peer is fine, and the network probably drops large packets. */
 static bool peer_answers(const struct address *peer)
 {
     const struct link *control = peer->control;
@@ -182,9 +186,9 @@ static bool peer_answers(const struct address *peer)
 }
 
 /* Returns true if the network seems to drop this connection's large packets.  The signs are that a
- * ping is unanswered and the kernel is retransmitting, although the peer still answers on the
- * control connection.  In that case the link does not wait for the full timeout, but reconnects
- * with small TCP segments. */
+ * ping is unanswered and the kernel is retransmitting, although the same peer still answers on the
+ * separate connection for control messages.  The caller then reconnects with small TCP segments,
+ * without waiting for the full timeout. */
 static bool loses_full_segments(const struct link *link)
 {
     return link->full_segments && link->pings > 0 && path_loses_segments(link->bev) &&
@@ -204,9 +208,12 @@ static struct http_client_request request_on(const struct link *link)
                                          .response_timeout_ms = config->response_timeout_ms };
 }
 
-/* Records a stall if the bulk connection (for log entries) is stuck while the peer still answers on
- * the control connection.  That suggests that the network drops large packets.  A stuck attempt to
- * connect does not count if this node cannot open any connection to the peer (`one_way`). */
+/* Call when `link` is stuck.  Records a stall if it is the bulk connection (for log entries) and
+ * the peer still answers on the control connection.  That suggests that the network drops large
+ * packets.
+ *
+ * Nothing is recorded if the link is still connecting and only the peer is able to open connections
+ * (`one_way`), because then this node's attempt is expected to fail. */
 static void note_stall(struct link *link)
 {
     bool is_open = link->state != LINK_CONNECTING;
@@ -310,10 +317,13 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- Reading the peer's answers */
 
-/* Handles the peer's report that a second process uses this node's id.  `challenge` is the other
- * process's signed statement (claim.h).  Checks it, and responds with this process's own claim.
- * The response is skipped if the output buffer is full, so that a peer that never reads cannot make
- * the buffer grow. */
+/* Handles the peer's report that a second process is running with this node's member id.
+ * `challenge` is that process's *claim*, a signed statement from which the two processes decide
+ * which of them must stop (claim.h).  Verifies the claim, and sends our own claim back through the
+ * peer.
+ *
+ * Sends nothing if the output buffer is full, so that a peer that never reads cannot make the
+ * buffer grow. */
 static void answer_challenge(struct link *link, const struct claim *challenge)
 {
     struct endpoint *endpoint = link->endpoint;
@@ -344,8 +354,8 @@ static size_t answer_size(unsigned char type)
 }
 
 /* Handles the short messages (enum answer) that the peer sends back on this connection.  Any byte
- * shows that the peer is alive.  If the buffer has several ANSWER_CHALLENGEs, only the last one
- * gets a response, because each response must be signed. */
+ * shows that the peer is alive.  An ANSWER_CHALLENGE needs a signed response, and signing is
+ * expensive.  So if the buffer holds several challenges, only the last one gets a response. */
 static bool read_answers(void *arg, struct evbuffer *in)
 {
     struct link *link = arg;
@@ -394,9 +404,9 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     struct link *link = arg;
     (void)bev, (void)what;
     if (link->state == LINK_RENEWING && link->one_way) {
-        /* The connection has closed in order to be replaced, and it was the peer that had opened
-         * it.  So ask the peer to open the next one too.  If this node tried to connect itself,
-         * that attempt could fail first, and the queued messages would be dropped. */
+        /* The old connection has closed so that a new one can replace it.  The peer had opened the
+         * old connection, so ask the peer to open the new one too.  This node does not try to
+         * connect, because a failed attempt would drop the queued messages. */
         disconnect(link);
         enter(link, LINK_CONNECTING, link->endpoint->config.response_timeout_ms);
         ask_for_call(link);
@@ -405,8 +415,8 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         endpoint_wake(link->endpoint);
     } else {
         /* If pings went unanswered, the connection was already stuck before it closed, so record a
-         * stall.  A peer that opened the connection may have timed out and closed it before our own
-         * timeout expired. */
+         * stall.  Normally this node's own timeout would detect the stall.  But if the peer had
+         * opened the connection, the peer may have timed out first and closed it. */
         if (link->pings > 1)
             note_stall(link);
         link->key = 0;
@@ -464,8 +474,9 @@ static void on_refused(struct link *link, const struct blob *body)
 }
 
 /* Returns true if this node may talk to the process that answered at the peer's address.  Returns
- * false if another process with the same member id is still connected (incumbent.h).  In that case,
- * asks the connected process to open a connection for this link. */
+ * false if an earlier process with the same member id is still connected (incumbent.h).  In that
+ * case, asks that earlier process to connect to this node, so that the link can use that
+ * connection. */
 static bool admits(struct link *link, const struct applicant *applicant)
 {
     if (incumbent_judge(&link->to->incumbent, applicant, clock_monotonic_ms(),
@@ -476,8 +487,9 @@ static bool admits(struct link *link, const struct applicant *applicant)
     return false;
 }
 
-/* Takes over the connection after the peer has replied with status 101, and lets the node check the
- * identity in the peer's envelope.  Returns false if the peer is not accepted. */
+/* Takes over the connection after the peer has replied with status 101.  Then lets the node check
+ * the identity that the peer has sent (struct envelope).  Returns false if the peer is not
+ * accepted. */
 static bool upgrade(struct link *link, const struct http_client_response *response)
 {
     struct sender sender = { .expected = link->to->id };
@@ -514,8 +526,9 @@ static const char *const steps[] = { [HTTP_CLIENT_RESOLVE] = "resolve",
                                      [HTTP_CLIENT_UNTRUSTED] = "tls",
                                      [HTTP_CLIENT_RESPONSE] = "response" };
 
-/* During the rotation of the cluster key, the peer may have only one of this node's keys.  So a
- * failed TLS handshake is repeated with the next key. */
+/* Returns true if a failed TLS handshake should be repeated with another key, and advances *key to
+ * that key.  While the cluster's shared TLS key is being rotated, this node has two keys, and the
+ * peer may know only one of them. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key)
 {
@@ -542,8 +555,8 @@ static void on_no_response(struct link *link, const struct http_client_response 
     link->key = 0;
     update_hint(link, response, false);
     if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE) {
-        /* The cause may be a network that drops large packets, because a TLS handshake with
-         * certificates needs large packets. */
+        /* The network may be dropping large packets, which a TLS handshake with certificates needs.
+         * Record this as a possible sign of that problem. */
         note_stall(link);
     }
     ask_for_call(link);
@@ -618,8 +631,8 @@ static void on_response(void *arg, const struct http_client_response *response)
         on_rejected(link, response);
     bool accepted = response->status == 101 && upgrade(link, response);
     if (link->state != LINK_CONNECTING || link->greeting != NULL) {
-        /* While the response was handled above, a callback into the node changed the peer's
-         * address, and that reset this link. */
+        /* The link was reset while the response was handled above, because a callback into the node
+         * changed the peer's address.  So the response no longer applies. */
         return;
     }
     update_hint(link, response, accepted);
@@ -633,9 +646,9 @@ static void on_response(void *arg, const struct http_client_response *response)
     }
 }
 
-/* Starts an HTTP POST to the peer whose body is an envelope without messages.  `upgrade` holds the
- * header lines that ask for a lasting connection, or is "" for a request that only tests the
- * address. */
+/* Starts an HTTP POST to the peer.  The body is only an envelope (the header of a batch of
+ * messages), with no messages after it.  `upgrade` holds the HTTP header lines that ask for a
+ * lasting connection.  It is "" if the request only tests the peer's address. */
 static struct http_client *post_envelope(struct link *link, unsigned key, const char *upgrade,
                                          http_client_fn *done, void *arg)
 {
@@ -650,13 +663,14 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     request.headers = headers;
     request.body = slice_of(envelope, sizeof envelope);
     request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
-    /* Only a connection that carries this link's own messages may use full-size TCP segments.  A
-     * connection that we open at the peer's request always uses small segments, because the peer
-     * could not switch to small ones if the network dropped large packets. */
+    /* Use full-size TCP segments only if the connection will carry this link's own messages.  A
+     * connection that we open at the peer's request carries the peer's messages.  It always uses
+     * small segments, because the peer could not switch to small ones if the network dropped large
+     * packets. */
     request.full_segments = done == on_response && link->full_segments;
-    /* If the network drops large packets, both nodes may have to time out, one after the other,
-     * before both use small segments.  Halve the timeout to speed that up if the peer is known to
-     * be alive. */
+    /* If the network drops large packets, this attempt must time out before this node switches to
+     * small segments.  The peer may then have to do the same in turn.  To shorten that wait, halve
+     * the timeout if the peer is known to be alive. */
     if (request.full_segments && peer_answers(link->to))
         request.response_timeout_ms /= 2;
     return http_client_start(endpoint->base, &request, done, arg);
@@ -673,9 +687,9 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
     return post_envelope(link, key, upgrade, done, arg);
 }
 
-/* Starts to connect to the peer.  If `one_way` is set, this node could not reach the peer last
- * time, and the peer had to open the connection.  In that case, also asks the peer to connect right
- * away, because this node's own attempt may take seconds to fail. */
+/* Starts to connect to the peer.  If `link->one_way` is set, this node could not reach the peer
+ * last time, and the peer had to open the connection.  This node's attempt may then take seconds to
+ * fail again.  So at the same time, this node asks the peer to open a connection from its side. */
 static void connect_link(struct link *link)
 {
     link->tls_generation = endpoint_tls_generation(link->endpoint);
@@ -711,12 +725,14 @@ void link_adopt(struct link *link, struct http_request *request, uint64_t proces
     become_open(link);
 }
 
-/* When this node cannot connect to the peer, the link uses a connection that the peer opened
- * (`one_way`), and keeps probing the peer's address.  This callback handles the result of a probe.
+/* Handles the result of a probe of the peer's address.  Probes are sent while this node cannot
+ * connect to the peer, and so uses a connection that the peer opened (`one_way`).
  *
- * If any Holdfast node answers, clear `one_way`.  The link then opens its own connection again, and
- * verifies that node's identity.  The exception is an answer from a second process with the peer's
- * id.  That process must not take the link away from the one that is connected. */
+ * If a Holdfast node answers the probe, clear `one_way`.  The link then opens its own connection
+ * again, and verifies the identity of the node that it reaches.
+ *
+ * But keep `one_way` if the answer comes from a second process that uses the peer's id.  That
+ * process must not displace the peer process that is already connected. */
 static void on_probed(void *arg, const struct http_client_response *response)
 {
     struct link *link = arg;
@@ -739,10 +755,11 @@ static void on_probed(void *arg, const struct http_client_response *response)
  * order of the checks:
  *
  *   - This node's certificates or keys have changed.
- *   - The peer opened the connection, and now either the peer asks to replace it, or this node
- *     can reach the peer directly.
+ *   - The connection was opened by the peer, not by this node.  Now the peer asks for a new
+ *     one, or this node has become able to connect to the peer itself.
  *   - The connection should switch between small and full-size TCP segments.
- *   - The connection uses a fallback cluster key, and the peer may have the first key by now. */
+ *   - The connection does not use the first (preferred) of this node's cluster keys.  The peer
+ *     may have been given that key by now, so it is time to try it again. */
 static bool must_renew(struct link *link)
 {
     if (link->state != LINK_OPEN)
@@ -773,8 +790,9 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
-        /* If the peer opened this connection, test whether this node can now connect to the peer
-         * itself.  If there are several cluster keys, the tests try them in turn. */
+        /* If the peer opened this connection, test whether this node can now open its own
+         * connection to the peer.  The nodes may have several shared secret keys for TLS, so
+         * `ticks` selects the next key for each test. */
         if (link->tunnel != NULL && link->probe == NULL) {
             link->probe = post_envelope(link, link->ticks, "", on_probed, link);
             link->ticks++;
@@ -798,9 +816,10 @@ void link_flush(struct link *link)
 {
     if (!link->endpoint->started)
         return;
-    /* If the peer is connected to another process with this node's id, keep reconnecting even with
-     * nothing to send.  Each connection request carries a signed statement, from which the two
-     * processes decide which of them stops (claim.h). */
+    /* The peer may have reported that it is connected to a second process with this node's id.  In
+     * that case, keep reconnecting even with nothing to send.  Each connection request carries a
+     * signed statement about this process.  The peer relays it, so that the two processes can
+     * decide which of them must stop (claim.h). */
     bool must_greet = link->lane == LANE_CONTROL && link->to->contests_this_process;
     if (link->state == LINK_CLOSED && (link->queue.n > 0 || is_on_trial(link) || must_greet)) {
         connect_link(link);

@@ -27,8 +27,8 @@ struct bufferevent;
 
 enum link_state {
     LINK_CLOSED, /* The link connects as soon as it has something to send. */
-    /* The link waits for the response to its HTTP upgrade request, or for the peer to open the
-     * connection. */
+    /* The link waits for the response to its HTTP upgrade request.  Or, if this node cannot connect
+     * and has asked the peer to connect instead, the link waits for the peer's connection. */
     LINK_CONNECTING,
     LINK_OPEN, /* The peer has accepted the connection, so messages may be sent. */
     /* The link has stopped sending, in order to replace the connection.  It waits until the peer
@@ -46,17 +46,18 @@ struct link {
     struct http_client *greeting;
     /* The connection in the states LINK_OPEN and LINK_RENEWING, and NULL otherwise. */
     struct bufferevent *bev;
-    /* Owns `bev` if the peer opened the connection.  It is NULL if this node opened it. */
+    /* If the peer opened the connection, this tunnel owns `bev`.  If this node opened the
+     * connection, `tunnel` is NULL. */
     struct http_tunnel *tunnel;
     uint64_t process; /* The random id of the peer's process at the other end of `bev`. */
-    /* While the link uses a connection that the peer opened, this request tests whether this node
-     * can connect to the peer again. */
+    /* The pending HTTP request that tests whether this node can connect to the peer again.  Such
+     * probes are sent only while the link has to use a connection that the peer opened. */
     struct http_client *probe;
     /* If this node has asked the peer to open the connection for this link, this is the random
      * number that the peer must present when it connects.  Otherwise it is 0. */
     uint64_t ticket;
-    /* True if this node could not connect, so that the peer opened the connection instead.  It is
-     * cleared once this node reaches the peer's address. */
+    /* True if this node could not connect to the peer, and so the peer opened the connection
+     * instead.  The flag is cleared once this node can connect to the peer's address. */
     bool one_way;
     bool outdated; /* True if the peer has asked this node to replace the connection. */
     /* In LINK_OPEN, fires when the next ping is due.  In other states, fires when the state times
@@ -67,10 +68,13 @@ struct link {
     /* The value of endpoint_tls_generation when the connection was made.  If the current value
      * differs, the certificates or keys have changed since. */
     unsigned tls_generation;
-    unsigned key; /* The index, from 0, of the cluster key that the TLS handshake uses. */
-    /* Counts ping intervals since the connection was opened.  If the link had to fall back to
-     * another cluster key, this count decides when it tries the first key again.  The count also
-     * selects the cluster key for each `probe` request. */
+    /* The nodes may authenticate TLS with a shared secret (a cluster key), of which there can be
+     * two.  This is the index, from 0, of the key that the handshake uses. */
+    unsigned key;
+    /* Counts the ping intervals since the connection was opened.  The count matters if several
+     * cluster keys (the nodes' shared TLS secrets) are configured.  If the peer has rejected the
+     * first key, the count decides when the link tries that key again.  It also makes successive
+     * `probe` requests try the keys in turn. */
     uint32_t ticks;
     /* True if the connection uses full-size TCP segments.  False if it uses small segments, which
      * get through networks that drop large packets (path_check.h). */
@@ -91,8 +95,8 @@ struct link {
     bool lost;
 };
 
-/* The state that the two links to one peer share: the peer's address, and what is known about
- * reaching it. */
+/* The peer's address, and what is known about reaching it.  This node has two outgoing connections
+ * to each peer, and both share this struct. */
 struct address {
     raft_id id;
     char text[ADDRESS_MAX + 1];
@@ -109,15 +113,16 @@ struct address {
     struct incumbent incumbent;
     /* True once an attempt to connect to the peer has finished, with or without a response. */
     bool was_greeted;
-    /* True if the peer said in its last response that it is connected to another process that has
-     * this node's id. */
+    /* True if the peer said in its last response that it is connected to a duplicate of this node:
+     * another process that uses the same member id. */
     bool contests_this_process;
     /* True if this node cannot connect, and should ask the peer to open the connection.
      * call_back_run sends the request and clears the flag. */
     bool needs_call;
-    /* For each lane (kind of connection), the random number that the peer has sent with its request
-     * that this node open the connection.  It is 0 if there is no such request.  call_back_run
-     * opens the connection and clears the number. */
+    /* A peer that cannot connect to this node asks this node to open the connection instead, and
+     * sends a random number with that request.  This array holds the number for each lane (kind of
+     * connection), or 0 if there is no request.  call_back_run opens the connection and clears the
+     * number. */
     uint64_t call_tickets[LANES];
 };
 
@@ -142,18 +147,20 @@ void link_end_backoff(struct link *link);
 void link_reset(struct link *link);
 
 /* Starts the HTTP upgrade request that opens a connection to the link's peer, and calls `done` with
- * the response.  `key` is the index of the cluster key to use.  If the peer has asked this node to
- * open the connection, `ticket` is the random number from the peer's request.  Otherwise `ticket`
- * is 0. */
+ * the response.  If TLS uses secrets that all nodes share (cluster keys), `key` is the index of the
+ * secret to use.
+ *
+ * `ticket` is normally 0.  If the peer has asked this node to open the connection, `ticket` is the
+ * random number from the peer's request. */
 struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
                                http_client_fn *done, void *arg);
-/* Returns true if a request failed in the TLS handshake, and this node has another cluster key to
- * try.  `*key` is then the index of that key. */
+/* Returns true if a request failed in the TLS handshake, and this node has another cluster key (a
+ * secret that the nodes share for TLS) to try.  `*key` is then the index of that key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key);
-/* Returns the link's ticket, and generates it if necessary.  When this node asks the peer to open
- * the link's connection, the peer must present this random number.  Returns 0 while the link has a
- * connection. */
+/* Returns the link's ticket, a random number that is generated when first needed.  Returns 0 while
+ * the link has a connection.  If this node cannot connect to the peer, it asks the peer to open the
+ * connection instead.  The peer must then present the ticket. */
 uint64_t link_ticket(struct link *link);
 /* Accepts a connection that the peer has opened for this link, and sends on it from now on.  The
  * caller must have checked that `request` carries the number from link_ticket.  `process` is the

@@ -1,6 +1,6 @@
-/* own_claim.c - signs this process's claims, and checks those of a rival process that runs on a
- * copy of the same data directory.  A claim is a signed statement about a process.  The two
- * processes compare claims to decide which of them stops (claim.h). */
+/* own_claim.c - signs and verifies claims.  If two processes run on copies of one data directory,
+ * each sends the other a *claim*, a signed statement about itself.  They compare the two claims to
+ * decide which process must stop (claim.h). */
 #include "own_claim.h"
 
 #include <holdfast/clock.h>

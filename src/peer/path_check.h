@@ -1,22 +1,20 @@
 /* path_check.h - detects and works around a network that drops large packets on the way to a peer.
  *
  * A VPN or an overlay network with a wrong MTU silently drops large packets.  Heartbeats still
- * arrive, but the bulk connection, which carries log entries, stalls for ever.  After a stall, the
- * bulk connection therefore reconnects with small TCP segments, and sends a large block of filler
- * ("padding").  If the peer confirms the padding, large messages arrive again.  Test requests on
- * separate connections then show whether full-size segments get through:
+ * arrive, but the bulk connection, which carries log entries, stalls for ever.  The path to each
+ * peer is in one of these states:
  *
- *            stall            the padding arrives         full segments do not
- *       OK --------> BLOCKED ---------------------> SUSPECT ------------------> NARROW
- *        ^                                             |  full segments arrive     |
- *        +---------------------------------------------+---------------------------+
+ *   OK       No problem is known.
+ *   BLOCKED  The bulk connection has stalled, which can happen in any state.  This node
+ *            reconnects with small TCP segments, and sends a large block of filler (padding).
+ *   SUSPECT  The peer has confirmed the padding, so small segments work.  A test request on a
+ *            separate connection now tries full-size segments.  If they arrive, the path is OK.
+ *   NARROW   The full-size segments were lost.  The path is OK once a later test succeeds.
  *
- * A stall leads to BLOCKED from any state.
- *
- * A firewall may let one block of padding through and still drop the entries that follow.  So each
- * stall starts a trial: for one response timeout, the connection sends padding with every ping.  If
- * the connection stalls again during the trial, the state stays BLOCKED until a whole trial
- * succeeds. */
+ * A firewall may let one block of padding through and still drop the log entries that follow.  So
+ * each stall starts a trial period of one response timeout, in which padding is sent with every
+ * ping.  If the connection stalls again in that period, the path stays BLOCKED until the peer has
+ * confirmed all the padding of a new trial. */
 #ifndef PEER_PATH_CHECK_H
 #define PEER_PATH_CHECK_H
 
@@ -33,31 +31,33 @@ struct path {
     raft_id peer; /* The peer's id, which is only used in log lines. */
     enum path_state state;
     uint64_t blocked_since_ms;
-    /* After a stall, the connection is tested by sending blocks of padding that the peer confirms.
-     * This is the number of confirmations still needed to pass that trial, or 0 if no trial is
-     * running. */
+    /* After a stall, this node tests the connection by sending large blocks of filler bytes, which
+     * the peer confirms.  This is the number of confirmations still needed to pass the test, or 0
+     * if no test is running. */
     uint32_t paddings_due;
-    /* True if the connection stalled again during such a trial, although it used small TCP
+    /* True if the connection stalled again during the padding trial, although it used small TCP
      * segments.  The state then stays PATH_BLOCKED until the peer has confirmed all `paddings_due`
-     * blocks.  Normally one block is enough. */
+     * blocks.  If this is false, one confirmed block ends PATH_BLOCKED. */
     bool failed_trial;
     /* The HTTP request that is testing whether full-size TCP segments reach the peer, or NULL. */
     struct http_client *check;
 };
 
-/* Records that the bulk connection has stalled, and enters PATH_BLOCKED.  `had_small_segments` is
- * true if the connection was established and already used small TCP segments. */
+/* Records that the bulk connection, which carries log entries to the peer, has stalled.  Sets the
+ * state to PATH_BLOCKED.  `had_small_segments` is true if the connection was open, and stalled
+ * although it already used small TCP segments. */
 void path_on_stall(struct path *path, bool had_small_segments);
-/* Records that the peer has confirmed a block of filler bytes (padding).  This test shows that
- * large messages reach the peer. */
+/* Records that the peer has confirmed receiving a large block of filler bytes (padding).  The
+ * confirmation shows that large messages reach the peer. */
 void path_on_padding_confirmed(struct path *path);
-/* Call when the control connection to the peer closes.  The peer may be down or have moved, and
- * then a stalled connection says nothing about packet sizes.  So this function resets any state
- * other than PATH_OK to PATH_SUSPECT, and cancels a running test request. */
+/* Call when the control connection to the peer closes.  The peer may be down or may have moved, so
+ * an earlier stall no longer proves that large packets are dropped.  Unless the state is PATH_OK,
+ * this function sets it to PATH_SUSPECT, so that the path is tested again.  It also cancels a
+ * running test request. */
 void path_on_peer_lost(struct path *path);
 /* Starts a request that tests whether full-size TCP segments reach the peer.  Does nothing if a
- * test is already running, or if the state is neither PATH_SUSPECT nor PATH_NARROW.  `request`
- * supplies the peer's address, the TLS settings and the timeouts. */
+ * test is already running, or unless the path is suspected (PATH_SUSPECT) or known (PATH_NARROW) to
+ * drop such segments.  `request` supplies the peer's address, the TLS settings and the timeouts. */
 void path_check(struct path *path, struct event_base *base, struct http_client_request request);
 
 /* Returns true if the kernel is retransmitting a TCP segment of this connection after a timeout.

@@ -9,8 +9,8 @@
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 
-/* An attempt to open a connection for a peer that cannot connect to this node, and has asked to be
- * called back (inbound.h). */
+/* A peer that cannot connect to this node can ask this node to open the connection instead
+ * (inbound.h).  This struct holds one attempt to do that. */
 struct peer_call {
     struct http_client *greeting; /* The HTTP request under way, or NULL if there is no attempt. */
     /* This node's outgoing link to the same peer, for the same kind of traffic (control or bulk).

@@ -33,9 +33,10 @@ bool may_campaign(const struct raft *r)
     return is_eligible && !has_lost_disk && !r->stalled && has_numbers_left;
 }
 
-/* Returns true if it is time to start an election.  The only voter of a cluster need not wait for
- * its election timeout, once the configuration that makes it the only voter is committed.  Until
- * then, the previous leader may still be serving reads under its lease. */
+/* Returns true if it is time to start an election.  A server that is the cluster's only voter need
+ * not wait for its election timeout.  But the configuration that makes it the only voter must be
+ * committed first, because until then the previous leader may still be serving reads under its
+ * lease. */
 bool election_due(const struct raft *r)
 {
     if (r->now >= election_deadline(r))
@@ -85,9 +86,9 @@ void election_tick(struct raft *r)
         election_timer_reset(r, WAIT_FOR_NETWORK);
     } else if (r->role == RAFT_CANDIDATE && !r->granted[r->self]) {
         /* The candidate's own vote is not on disk yet, so its vote requests have not been sent.
-         * Keep waiting instead of starting a new election.  The write for a new term would only
-         * queue behind the pending write, so no election would ever finish on a disk that is slower
-         * than the election timeout. */
+         * Keep waiting instead of starting a new election.  A new election would need another disk
+         * write, which would queue behind the pending one.  If the disk is slower than the election
+         * timeout, no election would then ever finish. */
         election_timer_reset(r, WAIT_FOR_VOTES);
     } else {
         campaign(r, false);
@@ -95,17 +96,18 @@ void election_tick(struct raft *r)
 }
 
 /* Returns true if this server leads, or has "heard from a current leader within the minimum
- * election timeout" (thesis 4.2.3).  The server then refuses to vote.  Neither a higher term nor a
- * restart ends this refusal early, because the leader may rely on it to serve reads under a lease
- * (thesis 6.4.1). */
+ * election timeout" (thesis 4.2.3).  The server then refuses to vote.
+ *
+ * The refusal lasts for that whole timeout, even if the server sees a higher term or restarts.  The
+ * leader may rely on the refusal to serve reads under a lease (thesis 6.4.1). */
 static bool leader_is_alive(const struct raft *r)
 {
     return r->role == RAFT_LEADER || r->now < r->promised_until;
 }
 
 /* Returns true if the "candidate's log is at least as up-to-date as receiver's log" (paper §5.4.1).
- * A witness has no log, and compares with the last position that a leader reported to it (rule 1 in
- * docs/internals/WITNESS.md). */
+ * A witness is a voter without a log.  In place of its last entry, it uses the latest index and
+ * term that a leader has reported to it (rule 1 in docs/internals/WITNESS.md). */
 static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
@@ -114,13 +116,13 @@ static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 
 /* Implements "votedFor is null or candidateId" (paper, Figure 2), with two restrictions.
  *
- * A server that already knows this term's leader casts no new vote, because the vote could only
- * disrupt the cluster.
+ * First, a server that already knows this term's leader casts no new vote, because the vote could
+ * only disrupt the cluster.
  *
- * In a new cluster with an empty log, a server does not grant its vote to the same candidate twice.
- * The candidate may have led this term, lost its disk, and now be asking again.  Once the voters
- * have entries, a candidate that has lost its disk is refused anyway, because its log is empty
- * (§5.4.1). */
+ * Second, a server in a new cluster, whose log is still empty, does not repeat its vote if the same
+ * candidate asks again.  That candidate may have won this term already, and then lost its disk and
+ * forgotten about it.  The restriction is not needed once the server has log entries, because it
+ * then refuses any candidate with an empty log (§5.4.1). */
 static bool may_vote(const struct raft *r, raft_id candidate)
 {
     if (r->vote == candidate)
@@ -128,11 +130,13 @@ static bool may_vote(const struct raft *r, raft_id candidate)
     return r->vote == 0 && r->leader == 0;
 }
 
-/* Returns true if this server should refuse a rival's pre-vote request, because it has just sent
- * its own.  Between distant servers, the two requests often cross.  If both were granted, the real
- * election would end in a split vote.  So if the logs are equal, the server with the lower id wins.
- * It keeps this precedence for only one round trip, so that a server that cannot be elected does
- * not block the others. */
+/* Returns true if this server should refuse another server's pre-vote request, because this server
+ * has just sent a pre-vote request of its own.
+ *
+ * Between distant servers, two requests often cross.  If both were granted, the real election would
+ * end in a split vote.  So if the two logs are equal, the server with the lower id has precedence.
+ * The precedence lasts for only one round trip, so that a server that cannot be elected does not
+ * block the others. */
 static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
 {
     bool has_just_asked =
@@ -143,8 +147,9 @@ static bool has_precedence(const struct raft *r, const struct raft_msg *msg)
 }
 
 /* Answers a pre-vote like a real vote request, but changes no state (thesis 9.6).  A refusal
- * carries this server's term.  Otherwise a candidate whose term is too low would never catch up,
- * and would be refused for ever (issues canonical/raft #281 and openraft #1796). */
+ * carries this server's term, so that a candidate with a lower term learns the current one.
+ * Otherwise that candidate would be refused for ever (issues canonical/raft #281 and openraft
+ * #1796). */
 static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
 {
     bool term_allows = msg->term > r->term || (msg->term == r->term && may_vote(r, msg->from));
@@ -171,8 +176,9 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
         return;
     }
     /* A server that has recently heard from a leader "does not update its term or grant its vote"
-     * (thesis 4.2.3).  This rule needs `check_quorum`.  Without that check, a leader that receives
-     * no replies would never step down, and its heartbeats would block elections for ever. */
+     * (thesis 4.2.3).  This rule applies only with `check_quorum`, which makes a leader step down
+     * when it no longer hears from a majority.  Otherwise a leader that can send but not receive
+     * would block elections with its heartbeats for ever. */
     if (msg->term >= r->term && r->config.check_quorum && !msg->vote.transfer &&
         leader_is_alive(r)) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
@@ -184,10 +190,10 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     bool granted = msg->term == r->term && may_vote(r, msg->from) && up_to_date(r, msg);
     if (granted)
         r->vote = msg->from;
-    /* If this request has deposed us as leader, restart the timer even though we may refuse the
-     * vote, so that the election has time to finish (paper §5.6).  With slow disks we would
-     * otherwise time out and depose the winner, and the winner would later depose its successor in
-     * the same way. */
+    /* If this request has deposed us as leader, restart the election timer even if we refuse the
+     * vote, so that the election has time to finish (paper §5.6).  Otherwise, with slow disks, our
+     * timer would expire and we would depose the new leader.  That server would then do the same to
+     * the next leader. */
     if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
@@ -198,17 +204,21 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
 }
 
 /* Returns true if the vote answers a request that this server sent when it had a different data
- * directory.  A candidate that lost its disk can reach the same term again.  A delayed vote was
- * granted for the candidate's old log, and must not count for its new log (paper §5.4.1). */
+ * directory.
+ *
+ * A candidate may lose its disk, and then campaign in the same term again.  A delayed vote from the
+ * first campaign was granted for the old log, and must not count for the new log (paper §5.4.1). */
 static bool is_for_other_incarnation(const struct raft *r, const struct raft_msg *msg)
 {
     return msg->vote_reply.candidate != r->config.incarnation;
 }
 
-/* Returns true if this server still counts the votes for its candidacy in the current term.  It
- * keeps counting them after its election has timed out and it has gone back to asking for
- * pre-votes.  A voter answers the new pre-vote request only after it has stored and sent its vote.
- * So the election can still succeed, however slow the voters' disks are. */
+/* Returns true if this server still counts the votes for its candidacy in the current term.
+ *
+ * It keeps counting them even after its election has timed out and it has gone back to asking for
+ * pre-votes.  The late votes arrive in time, because a voter answers the new pre-vote request only
+ * after it has stored and sent its vote.  So the election can still succeed, however slow the
+ * voters' disks are. */
 static bool awaits_votes(const struct raft *r)
 {
     return r->role == RAFT_CANDIDATE ||
@@ -216,8 +226,10 @@ static bool awaits_votes(const struct raft *r)
 }
 
 /* Counts a vote or pre-vote only for the election that requested it.  Neither a delayed pre-vote
- * nor a vote from an earlier term may count as a vote.  If the reply is a vote or a refusal with a
- * higher term than ours, on_message has already adopted that term. */
+ * nor a vote from an earlier term may count as a vote.
+ *
+ * This function does not update our term.  on_message has already adopted a higher term from any
+ * reply other than a granted pre-vote. */
 void on_vote_reply(struct raft *r, const struct raft_msg *msg)
 {
     bool pre = msg->vote_reply.pre;

@@ -4,7 +4,8 @@
 
 #include <holdfast/raft.h>
 
-/* Returns true if this server is allowed to become a candidate. */
+/* Returns true if this server is allowed to start an election.  For example, a learner or a server
+ * that has lost its state is not. */
 bool may_campaign(const struct raft *r);
 
 /* Returns true if the election timer has expired, or if this server is the only voter and need
@@ -20,8 +21,9 @@ void election_tick(struct raft *r);
  * voter. */
 void campaign(struct raft *r, bool transfer);
 
-/* Answers a request for a vote or a pre-vote.  For other messages, the caller compares the terms
- * and adopts a higher one.  This handler does that itself. */
+/* Answers a request for a vote or a pre-vote.  Unlike the handlers of other messages, this one
+ * compares the message's term with the server's own, and adopts a higher term if necessary.  The
+ * caller must not do so first. */
 void on_vote(struct raft *r, const struct raft_msg *msg);
 
 /* Counts a vote or a pre-vote.  With a majority, a pre-candidate becomes a candidate, and a

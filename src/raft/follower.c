@@ -49,9 +49,9 @@ static uint32_t first_new(const struct raft *r, const struct raft_msg *msg,
     return i;
 }
 
-/* Returns true if the entry at `index` is committed on this server, and its term is not `term`.
- * The exact term of a compacted entry is forgotten, but it cannot be higher than the term of the
- * last compacted entry. */
+/* Returns true if the entry at `index` is committed on this server, and its term is known not to be
+ * `term`.  The term of a compacted entry is forgotten, but is at most `base_term`, the term of the
+ * last compacted entry.  So for a compacted entry, only a higher `term` counts as different. */
 static bool differs(const struct raft *r, raft_index index, raft_term term)
 {
     return index <= r->commit &&
@@ -82,8 +82,9 @@ raft_index find_contradiction(const struct raft *r, const struct raft_msg *msg,
 /* Implements rule 2 of AppendEntries in the paper's Figure 2: "Reply false if log doesn't contain
  * an entry at prevLogIndex whose term matches prevLogTerm".
  *
- * The reply includes a hint where to retry (§5.3).  The logs can agree at most up to the last local
- * entry whose index is at most `prev` and whose term is at most `prev_term`. */
+ * The reply tells the leader where to retry (§5.3).  That hint is this server's last entry whose
+ * index is at most `prev` and whose term is at most `prev_term`.  The two logs cannot agree beyond
+ * that entry. */
 void append_refuse(struct raft *r, const struct raft_msg *msg)
 {
     raft_index conflict = terms_find(&r->log, msg->append.prev, msg->append.prev_term);
@@ -103,10 +104,13 @@ void append_refuse(struct raft *r, const struct raft_msg *msg)
 static bool prev_matches(const struct raft *r, const struct raft_msg *msg)
 {
     raft_index prev = msg->append.prev;
-    /* Entries before `r->log.base` are normally compacted and committed, so they match every
-     * leader's log.  But after thousands of terms without a commit, the core forgets the terms of
-     * the oldest entries, and the base can pass the commit index.  Those uncommitted entries cannot
-     * be compared, so refuse the append rather than overwrite them. */
+    /* The terms of the entries before `r->log.base` are unknown.  Normally those entries are
+     * committed and compacted, so they match every leader's log.
+     *
+     * There is one exception.  After thousands of terms without a commit, the core forgets the
+     * terms of the oldest entries, which can move the base past the commit index.  The uncommitted
+     * entries before the base then cannot be compared with the leader's, so refuse the append
+     * rather than overwrite them. */
     if (prev < r->log.base)
         return r->log.base <= r->commit;
     return prev <= r->log.last && terms_at(&r->log, prev) == msg->append.prev_term;
@@ -166,9 +170,9 @@ void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_ent
     reply->append_reply.match = last_new;
 }
 
-/* Handles a heartbeat.  The heartbeat names the leader's last committed entry, so a follower learns
- * of a commit even if no further append arrives.  If the follower still lacks that entry, it
- * remembers the position, and commits the entry on arrival. */
+/* Handles a heartbeat.  The heartbeat carries the index and term of the leader's last committed
+ * entry, so a follower learns of a commit even if no further append arrives.  If the follower still
+ * lacks that entry, it remembers the index and term, and commits the entry when it arrives. */
 void on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     follow_leader(r, msg->from);

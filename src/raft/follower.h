@@ -22,8 +22,8 @@ void append_refuse(struct raft *r, const struct raft_msg *msg);
  * the entry that precedes them. */
 void on_append(struct raft *r, const struct raft_msg *msg, const struct raft_entry *entries);
 
-/* Advances the commit index to the leader's, once this server has the committed entry, and replies
- * to the heartbeat. */
+/* Handles a heartbeat from the leader, and replies to it.  Adopts the leader's commit index,
+ * provided that this server's log has the entry at that index. */
 void on_heartbeat(struct raft *r, const struct raft_msg *msg);
 
 #endif

@@ -45,10 +45,12 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now)
     return members_reached(r, contact);
 }
 
-/* Returns the time at which a member that last answered at `contact` has been silent for too long.
+/* Returns the time at which the leader considers a member silent for too long.  `contact` is when
+ * the member last answered, and it normally has the network timeout from then on.
+ *
  * `quorum_since` is when this server became leader, or last changed the configuration.  A member
- * that has not answered since then is timed from `quorum_since`.  It gets the commit timeout, which
- * is longer, because it must write the new term to disk before it answers. */
+ * that has not answered since then is timed from `quorum_since`, and gets the longer commit
+ * timeout.  That is because the member must write the new term to disk before it can answer. */
 raft_msec contact_deadline(const struct raft *r, raft_msec contact)
 {
     raft_msec deadline = contact > r->quorum_since ? contact + raft_network_timeout(r)
@@ -92,15 +94,13 @@ raft_msec leader_deadline(const struct raft *r)
     return deadline;
 }
 
-/* Recovers from lost messages when a follower has answered a heartbeat.  For a witness, the leader
- * resends the log position to acknowledge.  For a follower that needs a snapshot, it repeats the
- * offer of a snapshot.
+/* Resends whatever may have been lost on the way to a follower that has just answered a heartbeat:
+ *   - A witness is asked again to acknowledge the log up to `marked`.
+ *   - A follower that needs a snapshot is offered the snapshot again.
+ *   - A follower with unanswered appends gets an append without entries.  It accepts that only
+ *     if the earlier entries have arrived, so large batches are resent only if really lost.
  *
- * If appends are unanswered, the leader sends an append without entries.  The follower accepts that
- * append only if the earlier entries have arrived, so large batches are resent only when they were
- * really lost.
- *
- * Reads cause extra heartbeats, so the flag `retried` allows only one retry per heartbeat
+ * Reads cause extra heartbeats, so the flag `retried` limits this to once per heartbeat
  * interval. */
 static void retry_replication(struct raft *r, uint32_t slot)
 {

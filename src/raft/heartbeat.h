@@ -19,8 +19,9 @@ void leader_tick(struct raft *r);
 /* Returns the next time at which leader_tick has something to do. */
 raft_msec leader_deadline(const struct raft *r);
 
-/* Extends the leader's lease, releases the reads that the reply confirms, and repeats messages
- * that the follower seems to have missed. */
+/* Handles a follower's reply to a heartbeat.  Extends the leader's lease, lets reads proceed that
+ * were waiting for a majority to confirm the leadership, and resends messages that the follower
+ * seems to have missed. */
 void on_heartbeat_reply(struct raft *r, const struct raft_msg *msg);
 
 #endif

@@ -90,9 +90,9 @@ static bool enter_joint(const struct raft_members *old, const struct raft_member
     return true;
 }
 
-/* Returns a member's incarnation, which is the id of its data directory.  The id comes from the
- * configuration, or else from the member's replies.  Returns 0 if the configuration lacks the id
- * and the member has not replied yet. */
+/* Returns the incarnation of the member `id`, which is the number that identifies its data
+ * directory.  The incarnation comes from the configuration, or else from the member's replies.
+ * Returns 0 if the configuration does not record it and the member has not replied yet. */
 static raft_incarnation incarnation_of(const struct raft *r, raft_id id)
 {
     uint32_t i = members_find(&r->members, id), slot = raft_slot(r, id);
@@ -118,9 +118,9 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
     return true;
 }
 
-/* Returns true if `new` illegally turns a witness (a member without a log) into a full member, or
- * the reverse.  Such a change is legal only for a learner whose data directory id (incarnation) the
- * leader has never seen. */
+/* Returns true if the configuration `new` illegally turns a witness (a member without a log) into a
+ * full member, or the reverse.  That change is legal only for a learner whose incarnation (the id
+ * of its data directory) is still unknown to the leader. */
 static bool changes_witness_flag(const struct raft *r, const struct raft_members *new)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
@@ -143,7 +143,8 @@ static void append_members(struct raft *r, const struct raft_members *members)
     r->update->what |= RAFT_SAVE_MEMBERS;
     members_append(r, index, members);
     raft_log_append(r, r->term, 1);
-    /* Restart the check for a live majority, because new members have had no time to answer. */
+    /* Restart the timer after which the leader steps down if no majority has answered, because new
+     * members have had no time to answer yet. */
     r->quorum_since = r->now;
     replicate_to_self(r);
     replicate_to_all(r);
@@ -169,9 +170,9 @@ void change_bootstrap(struct raft *r)
 /* Returns true if a configuration change must wait.  Only one change may be under way, because two
  * overlapping changes could have majorities that share no server.
  *
- * A new leader must also first commit an entry of its own term.  Until then, another server may
- * hold an earlier leader's change that this leader does not know (Ongaro, raft-dev mailing list,
- * 2015; pitfall B29 in docs/internals/TESTING.md). */
+ * A new leader must also first commit an entry of its own term.  Until then, another server's log
+ * may hold an uncommitted change from an earlier leader, which this leader knows nothing about
+ * (Ongaro, raft-dev mailing list, 2015; pitfall B29 in docs/internals/TESTING.md). */
 static bool is_busy(const struct raft *r)
 {
     bool under_way = members_latest_index(r) > r->commit || r->members.joint;

@@ -1,5 +1,5 @@
-/* leader_lease.c - computes the leader's lease (thesis 6.4.1), and how stale a server's commit
- * index may be.  Both are measured with heartbeats.
+/* leader_lease.c - uses heartbeats to compute the leader's lease (thesis 6.4.1), and to measure how
+ * stale a server's commit index may be.
  *
  * In each heartbeat reply, a follower promises not to vote for another server for some time.  The
  * leader has a lease while the promises of a majority last.  For example, the leader sends a
@@ -8,12 +8,13 @@
  * relies on the promise until 1450.
  *
  * To measure staleness, a follower puts a number, the ping, into its heartbeat reply.  The leader's
- * next heartbeat echoes the ping as `pong`.  That heartbeat's commit index is therefore newer than
- * the moment at which the follower sent the ping.
+ * next heartbeat echoes the ping as `pong`.  The follower then knows that the commit index in that
+ * heartbeat covers everything that was committed before it sent the ping.
  *
- * Both measurements count from when a message was sent, never from when its answer arrived.  An
- * answer may have waited in a socket while this process was paused.  docs/internals/RAFT.md,
- * "Leases", explains why leases stay safe during configuration changes. */
+ * Both measurements count from when a message was sent, never from when its answer arrived, because
+ * the answer may have waited in a socket while this process was paused.
+ *
+ * docs/internals/RAFT.md, "Leases", explains why leases stay safe during configuration changes. */
 #include "leader_lease.h"
 
 #include "members.h"
@@ -23,8 +24,9 @@
 
 /* ---- On the leader */
 
-/* Returns nine tenths of `ms`, the time for which a follower has promised not to vote.  The leader
- * relies on only that much, because the follower's clock may run faster than its own. */
+/* `ms` is the time for which a follower has promised not to vote.  Returns nine tenths of it.  The
+ * leader relies on only that much, because the follower's clock may run faster than the
+ * leader's. */
 static raft_msec minus_drift_margin(raft_msec ms)
 {
     return ms * 9 / 10;
@@ -49,10 +51,13 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
         p->timed_round = r->round;
         p->timed_sent_at = r->now;
     }
-    /* Echoing the follower's ping tells the follower that the commit index was current when it sent
-     * the ping.  But the leader is sure of that only up to `confirmed`, when a majority last
-     * followed it.  A newer leader may have committed entries since.  So also report how long
-     * before the ping's arrival that was. */
+    /* A follower measures how stale its commit index is by sending a ping, which the leader echoes
+     * here.  The echo normally means that the heartbeat's commit index includes everything that was
+     * committed before the ping was sent.
+     *
+     * But the leader can vouch for its commit index only up to the time `confirmed`, when a
+     * majority last followed it.  A newer leader may have committed entries since.  So if the ping
+     * arrived after `confirmed`, also report the difference. */
     raft_msec behind = confirmed < p->ping_received ? p->ping_received - confirmed : 0;
     if (p->ping == 0 || confirmed == 0 || behind > UINT32_MAX)
         return;
@@ -95,10 +100,12 @@ raft_msec raft_lease(const struct raft *r)
 
 /* ---- On a follower */
 
-/* Updates the time as of which this follower's commit information is known to be current.  The
- * heartbeat echoes the follower's latest ping, so the heartbeat's commit index covers all entries
- * committed up to `behind_ms` before the ping was sent.  `behind_ms` allows for the time since a
- * majority last confirmed the leader. */
+/* Advances `r->fresh_as_of`.  This follower's `fresh_commit` covers every entry that was committed
+ * by that time.
+ *
+ * The heartbeat echoes the follower's latest ping, so the leader sent it after `ping_sent`.  But
+ * the leader can vouch for its commit index only as of the time when a majority last confirmed its
+ * leadership.  `behind_ms` allows for that delay, and is subtracted. */
 static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
     raft_msec behind = heartbeat->heartbeat.behind_ms;
@@ -108,9 +115,10 @@ static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
     r->fresh_commit = heartbeat->heartbeat.commit;
 }
 
-/* Fills in the follower's promise not to vote for another server.  The leader's lease depends on
- * this promise.  Only with `check_quorum` does a follower refuse votes while it has a leader
- * (on_vote in election.c).  So without that option it promises 0 ms. */
+/* Fills in, in the heartbeat reply, for how long the follower promises not to vote for another
+ * server.  The leader's lease depends on this promise.  Without the option `check_quorum`, a
+ * follower grants votes even while it has a leader (on_vote in election.c), so it then promises 0
+ * ms. */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply)
 {
     uint64_t pong = heartbeat->heartbeat.pong;

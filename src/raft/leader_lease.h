@@ -21,9 +21,9 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
  * to vote for another server. */
 void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply);
 
-/* Call on a follower for each heartbeat.  Fills in two fields of `reply`: the time for which this
- * server promises not to vote for another server, and the `ping` number that the leader is to
- * echo. */
+/* Call on a follower for each heartbeat.  Fills in two fields of `reply`.  `promise_ms` says for
+ * how long this server promises not to vote for another server.  `ping` is a number that the leader
+ * echoes in a later heartbeat, so that the follower can measure how stale its data is. */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply);
 
 #endif

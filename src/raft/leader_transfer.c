@@ -79,8 +79,10 @@ void transfer_end(struct raft *r)
 }
 
 /* Handles TimeoutNow: the leader wants to hand over to this server, so start an election at once.
- * A candidate in the message's term ignores the message.  In a real transfer, the leader's earlier
- * appends or heartbeats would already have turned the candidate into a follower. */
+ *
+ * If this server is a candidate in the message's term, it ignores the message.  That never blocks a
+ * real transfer, because the leader's earlier appends or heartbeats would have turned this server
+ * into a follower. */
 void on_timeout_now(struct raft *r, const struct raft_msg *msg)
 {
     if (!may_campaign(r) || r->role == RAFT_CANDIDATE || r->role == RAFT_LEADER) {

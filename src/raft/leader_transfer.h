@@ -9,8 +9,8 @@
  * without a log). */
 enum raft_status on_transfer(struct raft *r, raft_id to);
 
-/* Returns the position in `r->members` of the other voter with the longest matching log, or
- * `r->members.n` if no other voter can lead. */
+/* Among the voters other than this server, finds the one whose log matches this server's log the
+ * furthest.  Returns its index in `r->members`, or `r->members.n` if no other voter can lead. */
 uint32_t transfer_most_advanced(const struct raft *r);
 
 /* If a transfer is under way and its target now has all entries, sends the target TimeoutNow. */

@@ -85,8 +85,8 @@ bool raft_is_only_voter(const struct raft *r)
 }
 
 /* Returns true while a new cluster waits for its first leader.  Any log entry proves that there has
- * been a leader.  A witness has no log, so there the proof is `mark`, a log position that a leader
- * has reported to it. */
+ * been a leader.  A witness has no log, but it remembers a log position that a leader has reported
+ * to it (`mark`), and a nonzero `mark` is equally good proof. */
 bool members_bootstrapping(const struct raft *r)
 {
     return r->members.bootstrapping && r->log.last == r->log.base && r->mark.index == 0;
@@ -121,9 +121,9 @@ uint64_t members_reached(const struct raft *r, const uint64_t *values)
         if (r->members.joint && member->old_voter)
             old[n_old++] = values[i];
     }
-    /* The first election of a new cluster needs the votes of all voters.  Suppose that a majority
-     * were enough.  A server of that majority could then lose its disk, forget its vote, and elect
-     * a second "first" leader together with the servers that had not voted. */
+    /* The first election of a new cluster needs the votes of all voters, not just a majority.
+     * Otherwise, A and B could elect a leader without C.  If B then lost its disk and forgot its
+     * vote, B and C could elect a second "first" leader. */
     if (members_bootstrapping(r))
         return quorum_of_all(new, n_new);
     uint64_t reached = quorum_reached(new, n_new);
@@ -164,8 +164,9 @@ static void add_members(struct raft *r)
         add_slot(r, r->config.self);
 }
 
-/* Gives a slot to a server that the configuration at `index` has removed, so that the leader keeps
- * sending it the log.  Does nothing if all slots are taken. */
+/* Adds a slot in the per-server arrays for the server `id`, which the configuration at log index
+ * `index` has removed.  The leader then keeps sending the log to that server, so that the server
+ * learns of its removal.  Does nothing if all slots are taken. */
 static void add_departed(struct raft *r, raft_id id, raft_index index)
 {
     if (r->n_slots == SLOTS_MAX)
@@ -192,9 +193,10 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     add_members(r);
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
-        /* A leader keeps a slot for a removed member for a while, but not for a removed witness.
-         * The leader would no longer know that the member is a witness, and would send it log
-         * entries. */
+        /* A leader keeps sending the log to a removed member for a while, so that member keeps a
+         * slot.  A removed witness gets no slot: only the old configuration says that it is a
+         * witness, so the leader would start sending it log entries, which a witness does not
+         * store. */
         bool was_witness = i < before->n && before->at[i].witness;
         if (slot == r->n_slots && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], departed[i].index > 0 ? departed[i].index : r->members_index);
@@ -240,9 +242,9 @@ static void remove_slot(struct raft *r, uint32_t slot)
         r->self--;
 }
 
-/* Stops replicating to removed servers, a few timeouts after their removal is committed.  Until
- * then the leader keeps sending them the log, so that they learn of their removal, which they never
- * do in the Raft paper.  Their replies do not count towards a majority. */
+/* Stops replicating to a removed server a few timeouts after its removal is committed.  Unlike in
+ * the Raft paper, the leader keeps sending it the log until then, so that the server learns of its
+ * removal.  The removed server's replies do not count towards a majority. */
 void members_forget_departed(struct raft *r)
 {
     for (uint32_t end = r->n_slots; end > r->members.n; end--) {
@@ -286,17 +288,20 @@ raft_index members_latest_index(const struct raft *r)
     return r->configs[r->n_configs - 1].index;
 }
 
-/* Returns the highest index that is known to be committed.  A leader appends a configuration only
- * after the previous one is committed.  So the oldest configuration in `configs` is committed, even
- * if `commit` has not reached it yet. */
+/* Returns the highest index that is known to be committed.  This is `commit`, or the index of the
+ * oldest configuration in `configs` if that is higher.  A leader appends a configuration only after
+ * the previous one is committed.  So a later configuration in the log proves that the oldest one is
+ * committed, even if `commit` has not reached it yet. */
 raft_index members_known_commit(const struct raft *r)
 {
     return r->configs[0].index > r->commit ? r->configs[0].index : r->commit;
 }
 
-/* Adds a configuration to the history, and drops the oldest one if the history is full.  The
- * dropped one is never needed again.  A leader appends a configuration only after the previous one
- * is committed (joint_consensus.c), so a log truncation can erase only the newest. */
+/* Adds a configuration to the history, and drops the oldest configuration if the history is full.
+ *
+ * Older configurations are kept in case a log truncation erases a newer one.  But a leader appends
+ * a configuration only after the previous one is committed (joint_consensus.c).  So a truncation
+ * can erase only the newest configuration, and the oldest is never needed again. */
 static void push(struct raft *r, raft_index index, const struct raft_members *members)
 {
     ASSERT(index > members_latest_index(r));
@@ -362,9 +367,9 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
         old++;
     struct raft_config_at base = { .index = last, .members = *members };
     n = r->n_configs - old;
-    /* If `old` is 0, all known configurations are newer than the snapshot.  That happens only after
-     * `configs` has overflowed.  Drop the oldest one to make room for the snapshot's
-     * configuration. */
+    /* If `old` is 0, all known configurations are newer than the snapshot.  That happens only if
+     * `configs` was full earlier, so that older configurations were dropped.  Drop the oldest
+     * remaining configuration to make room for the snapshot's. */
     if (old == 0) {
         ASSERT(n > 0);
         old = 1;

@@ -1,5 +1,6 @@
-/* members.h - the cluster configuration in use, and majorities under it.  A server's slot is its
- * position in the per-server arrays of struct raft. */
+/* members.h - tracks the cluster configuration in use, and computes whether a set of servers is a
+ * majority of that configuration.  A `slot` is a server's index in the per-server arrays of struct
+ * raft. */
 #ifndef RAFT_MEMBERS_H
 #define RAFT_MEMBERS_H
 
@@ -25,25 +26,26 @@ bool slot_is_witness(const struct raft *r, uint32_t slot);
 /* Returns true if this server is a voter and no other server is. */
 bool raft_is_only_voter(const struct raft *r);
 
-/* Returns true if this is a new cluster whose first leader, as far as this server knows, has not
- * been elected yet. */
+/* Returns true if the cluster is new and, as far as this server knows, has not elected its first
+ * leader yet. */
 bool members_bootstrapping(const struct raft *r);
 
-/* Returns true if `id` is a member, and the configuration records a different data directory for
- * it than `incarnation`.  That means that the member has lost its disk. */
+/* Returns true if `id` is a member, and the configuration records a data directory id for it that
+ * differs from `incarnation`.  That means that the member has lost its disk. */
 bool members_have_other_incarnation(const struct raft *r, raft_id id, raft_incarnation incarnation);
 
 /* Returns true if the latest configuration takes away this server's vote, and is not yet known
  * to be committed. */
 bool members_leaving(const struct raft *r);
 
-/* Returns the largest number that a majority of the voters has reached or exceeded.  `values` has
- * one number for each member, such as its match index.  A joint configuration needs both
- * majorities.  In a new cluster's first election, all voters are needed instead of a majority. */
+/* `values` has one number for each member, such as its match index.  Returns the largest number
+ * that a majority of the voters has reached or exceeded.  In a joint configuration, a majority of
+ * the old voters and a majority of the new voters must both have reached it.  In a new cluster's
+ * first election, all voters must have reached it. */
 uint64_t members_reached(const struct raft *r, const uint64_t *values);
 
-/* Returns the log index of the latest configuration, committed or not, or 0 if that is the one that
- * raft_init was given. */
+/* Returns the log index of the latest configuration, committed or not.  Returns 0 if the latest
+ * configuration is the initial one that was passed to raft_init. */
 raft_index members_latest_index(const struct raft *r);
 
 /* Returns the highest index known to be committed.  This is normally the commit index.  But a
@@ -65,9 +67,9 @@ void members_truncate(struct raft *r, raft_index first);
  * one. */
 void members_committed(struct raft *r);
 
-/* Call when a snapshot that ends at `last` is installed.  `members` is the snapshot's
- * configuration.  If `keep` is true, the log after `last` stays, and so do the configurations in
- * it. */
+/* Call when a snapshot that ends at the index `last` is installed.  `members` is the snapshot's
+ * configuration.  If `keep` is true, the log entries after `last` are kept, including any
+ * configuration entries among them. */
 void members_install(struct raft *r, raft_index last, const struct raft_members *members,
                      bool keep);
 

@@ -72,8 +72,8 @@ void progress_sent_partly(struct progress *p, raft_index last)
     if (last < p->match)
         last = p->match;
     if (p->state != PROGRESS_REPLICATE || last >= p->next - 1) {
-        /* If `next` was not advanced past `last`, there is nothing to undo.  Sending advances
-         * `next` only in the state PROGRESS_REPLICATE. */
+        /* There is nothing to undo.  Sending advances `next` only in the state PROGRESS_REPLICATE,
+         * and `next` must be moved back only if it is beyond `last + 1`. */
         return;
     }
     bool shortened = false;
@@ -112,7 +112,8 @@ void progress_on_heartbeat(struct progress *p)
     bool has_advanced = p->match != p->heartbeat_match;
     p->is_overdue = p->state == PROGRESS_REPLICATE && was_waiting && !has_advanced;
     p->retried = false;
-    /* Allow another resend, because the resent appends may have been lost too. */
+    /* A new heartbeat interval begins, so the leader may again resend unacknowledged appends.
+     * Those that it resent in the last interval may have been lost too. */
     p->resent = false;
     p->heartbeat_match = p->match;
     p->heartbeat_next = p->next;

@@ -35,16 +35,18 @@ struct progress {
     /* True while the leader waits for the reply to a probing append or a snapshot offer.  Meanwhile
      * the leader sends no further probe or offer. */
     bool probe_sent;
-    /* True if the last probing append had no entries.  A successful reply to an empty probe can
-     * leave `match` unchanged. */
+    /* True if the last probing append had no entries.  The leader then accepts a successful reply
+     * as the end of probing even if the reply does not raise `match`. */
     bool probe_empty;
-    /* True if appends have gone unanswered for a whole heartbeat interval.  It is updated once per
-     * interval, and is only set in PROGRESS_REPLICATE. */
+    /* True if appends sent to this member have gone unanswered for a whole heartbeat interval.  The
+     * flag is updated once per interval, and can be true only in the state PROGRESS_REPLICATE. */
     bool is_overdue;
-    /* True if the leader has already repeated an unanswered message in this heartbeat interval. */
+    /* True if the leader has already resent an unanswered message to this member in the current
+     * heartbeat interval. */
     bool retried;
-    /* True if the leader has started to resend the unacknowledged appends.  It then ignores further
-     * refusals from this member, until `match` rises or the heartbeat interval ends. */
+    /* True if the leader has started to resend the unacknowledged appends to this member.  Until
+     * `match` rises or the heartbeat interval ends, the leader then ignores the member's rejections
+     * of appends, so that they do not trigger more resends. */
     bool resent;
     bool unreachable; /* True from a RAFT_UNREACHABLE event until the member's next reply. */
     /* If the member is a witness (a voter without a log), the highest index that it was asked to
@@ -66,7 +68,7 @@ struct progress {
     raft_msec promised_until;
 
     /* The `ping` number from the member's latest heartbeat reply, or 0.  The leader echoes the
-     * number in its next heartbeat, so that the member can measure how stale the member's data
+     * number in its next heartbeat.  The member uses the echo to measure how stale its own data
      * is. */
     uint64_t ping;
     raft_msec ping_received;
@@ -97,8 +99,8 @@ void progress_sent_partly(struct progress *p, raft_index last);
 bool progress_matched(struct progress *p, raft_index match);
 
 /* Call once per heartbeat interval.  Sets `is_overdue` if appends have gone unanswered for the
- * whole interval.  Also lets the leader repeat an unanswered message again, which it may do only
- * once per interval. */
+ * whole interval.  The leader may repeat an unanswered message only once per interval, so this
+ * function also clears the flags that enforce that limit. */
 void progress_on_heartbeat(struct progress *p);
 
 #endif

@@ -1,4 +1,5 @@
-/* raft.c - raft_init, and raft_step, which turns one event into one update.
+/* raft.c - implements raft_init and raft_step.  raft_step takes one event, and returns an update
+ * that tells the caller what to store and send.
  *
  * raft_step passes the event to a handler in another file.  Afterwards it does the work that all
  * events share.  It notices what must be stored, gives that disk write a sequence number (its
@@ -27,9 +28,10 @@
 
 #include <string.h>
 
-/* In the worst case, one event sends APPENDS_PER_STEP appends and a heartbeat to every other
- * server, and APPENDS_PER_STEP more appends to the server that has just replied.  The "+ 2" stands
- * for one reply (possibly to this server itself) and one TimeoutNow. */
+/* The left side is the most messages that one event can produce:
+ *   - APPENDS_PER_STEP appends and a heartbeat to every other server;
+ *   - APPENDS_PER_STEP more appends to the server that has just replied;
+ *   - one reply (possibly to this server itself), and one TimeoutNow. */
 _Static_assert((APPENDS_PER_STEP + 1) * (SLOTS_MAX - 1) + APPENDS_PER_STEP + 2 <= RAFT_OUTBOX_MAX,
                "the outbox holds a full step");
 
@@ -76,9 +78,9 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
         raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
     r->role = RAFT_FOLLOWER;
     members_init(r, boot);
-    /* A follower's heartbeat replies carry a ping number, which the leader echoes.  Start at a
-     * random number other than 0, so that the echo of a ping from before the restart is not
-     * mistaken for the echo of a new ping. */
+    /* To measure how stale its commit index is, a follower puts a sequence number (`ping`) into its
+     * heartbeat replies, and the leader echoes that number.  Start at a random number other than 0,
+     * so that an echo from before the restart is not mistaken for a new one. */
     r->ping = (config->seed ^ (config->seed >> 31)) | 1;
     r->ping_sent = now;
     /* Just before the restart, this server may have promised a leader not to vote for others for
@@ -152,15 +154,15 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
 
 /* Returns the number (ticket) of the disk write that must be durable before `msg` is sent.
  *
- * A reply to an append or a vote request confirms everything that this server has changed so far,
- * so it waits for the newest write.  By the time the reply leaves, a later write may have erased
- * the acknowledged entries.  That is safe: the reply describes a past durable state, like a message
- * that the network delayed.
+ * A reply to an append or to a vote request confirms all of this server's changes so far, so it
+ * waits for the newest write.  A later write may erase the acknowledged entries before the reply
+ * leaves.  That is safe, because the effect is the same as if the network had delayed the reply.
  *
- * Requests and heartbeat replies depend only on the term and the vote, so they do not wait for
- * entries.  A leader thus sends appends while its own disk is still writing the same entries
- * (thesis 10.2.1).  A vote request does name the candidate's last entry.  But writes complete in
- * order, so that entry is durable once the candidate's own vote is. */
+ * Requests and heartbeat replies wait only for the write of the term and the vote, not for entries.
+ * So a leader sends appends while its own disk is still writing the same entries (thesis 10.2.1).
+ *
+ * A vote request names the candidate's last entry, but needs no extra wait for it.  Writes complete
+ * in order, so that entry is durable by the time the candidate's own vote is. */
 static raft_ticket ticket_before(const struct raft *r, const struct raft_msg *msg)
 {
     switch (msg->type) {
@@ -280,8 +282,9 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
 
 uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values)
 {
-    /* members_reached finds the largest value that a majority is at or above.  Inverting the bits
-     * reverses the order, and so finds the smallest value that a majority is at or below. */
+    /* We need the smallest value that a majority is at or below.  members_reached finds the
+     * opposite: the largest value that a majority is at or above.  So invert the bits of its input
+     * and its result, which reverses the order. */
     uint64_t inverted[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
         inverted[i] = ~values[i];

@@ -39,7 +39,8 @@ struct departed {
     /* The log index of the configuration that removed the server.  0 means that this record is
      * unused. */
     raft_index index;
-    /* When the leader stops sending to the server.  It is 0 until the removal is committed. */
+    /* The time at which the leader stops sending to the removed server.  It is 0 until the removal
+     * is committed. */
     raft_msec until;
 };
 
@@ -90,9 +91,9 @@ struct raft {
      * `term`. */
     struct raft_terms log;
 
-    /* A faulty peer must not be able to raise the term without bound.  So until the time
-     * `term_limit_until`, no single peer can raise it above `term_limit` (follow_term in
-     * role.c). */
+    /* A faulty peer must not be able to raise this server's term without bound.  So until the time
+     * `term_limit_until`, no single peer can raise the term above `term_limit`.  follow_term in
+     * role.c enforces this. */
     raft_term term_limit;
     raft_msec term_limit_until;
     /* The last member that sent a term above `term_limit`, and the term that it sent.  Both are 0
@@ -128,9 +129,9 @@ struct raft {
      * leader's lease relies on that promise, so the time never moves back. */
     raft_msec promised_until;
 
-    /* A sequence number with which a follower measures how stale its commit index is.  The follower
-     * puts the number into each heartbeat reply, until the leader echoes it in a heartbeat
-     * (leader_lease.c). */
+    /* A follower measures how stale its commit index is with a round trip to the leader.  It puts
+     * this sequence number into each heartbeat reply, until the leader echoes the number in a
+     * heartbeat (leader_lease.c). */
     uint64_t ping;
     raft_msec ping_sent;
     /* Every entry that was committed before this time has an index of at most `fresh_commit`. */
@@ -138,19 +139,20 @@ struct raft {
     raft_index fresh_commit;
 
     /* A witness is a voter without a log.  `fewer_copies` is true while the leader needs a
-     * witness's acknowledgements to commit entries.  `bypassed` is true if the witness acknowledges
-     * entries in place of this server, so this server may lack committed entries. */
+     * witness's acknowledgements to commit entries.  `bypassed` is true if this server is the
+     * follower that the witness stands in for.  This server may then lack committed entries. */
     bool fewer_copies, bypassed;
 
     /* A witness stores no log.  In its place it keeps a mark: the highest index and term that a
      * leader has reported to it.  `saved_mark` is the last mark that was written to disk.  Neither
      * ever decreases. */
     struct raft_position mark, saved_mark;
-    /* When a heartbeat raises `mark`, the witness waits until this time before it saves the new
-     * value. */
+    /* The earliest time at which the witness saves a `mark` that only a heartbeat has raised.  This
+     * limits how often heartbeats cause disk writes. */
     raft_msec mark_due;
 
-    /* During an election, what each server has granted to this one, as bits of enum grant. */
+    /* During an election, whether each server has granted this server its pre-vote or its vote, as
+     * bits of enum grant. */
     uint8_t granted[SLOTS_MAX];
     /* The id of each voter's data directory, from its vote.  The first leader of a new cluster
      * records these ids in the first configuration. */
@@ -158,8 +160,9 @@ struct raft {
     /* In a new cluster's first election, the id of the voter that has identified itself as a
      * witness, or 0. */
     raft_id granted_witness;
-    /* The cluster version for the first configuration, if the current event makes this server the
-     * first leader of a new cluster. */
+    /* The minimum cluster version for a new cluster's first configuration, copied from the event
+     * that is being handled.  It is used only if this server becomes that cluster's first
+     * leader. */
     uint16_t first_version;
 
     /* The leader's view of each server's log.  In the leader's own slot, `match` is the last entry
@@ -170,22 +173,25 @@ struct raft {
     raft_msec quorum_since;
     /* The index of the last no-op or configuration entry that this leader has appended. */
     raft_index last_noop;
-    /* The state with which the leader decides whether it needs a witness (a voter that stores no
+    /* The leader uses these fields to decide whether it needs a witness (a voter that stores no
      * log) to commit entries.  check_need in witness.c explains the decision. */
     struct witness_use {
-        /* True while the voters that store the log cannot commit entries in time by themselves. */
+        /* True while commits need a witness, because the other voters are unreachable or too slow
+         * to form a majority by themselves. */
         bool is_needed;
         raft_index marked; /* The highest index that a witness was asked to acknowledge. */
         /* The highest index that a majority has stored, without counting witnesses. */
         raft_index stored;
-        /* The leader measures the progress of `stored` in catch-up rounds.  The current round ends
-         * when `stored` reaches `round_index`, which was `round_size` entries ahead when the round
-         * began. */
+        /* To tell whether the voters with a log keep up without a witness, the leader times the
+         * progress of `stored` in rounds.  The current round ends when `stored` reaches
+         * `round_index`.  `round_size` is how many entries `stored` was below `round_index` when
+         * the round began. */
         raft_index round_index, round_size;
-        /* When the current round began, and when `stored` last rose. */
+        /* `round_since` is when the current catch-up round began.  `progress_at` is when `stored`
+         * last increased. */
         raft_msec round_since, progress_at;
-        /* True if `stored` has risen at least once per timeout throughout the current catch-up
-         * round. */
+        /* True if, since `round_since`, `stored` has never stood still for as long as a commit
+         * timeout. */
         bool is_steady;
     } witness;
     raft_msec heartbeat_deadline;
@@ -199,8 +205,9 @@ struct raft {
      * cannot confirm a new read. */
     uint64_t round;
     uint32_t reads_head, n_reads;
-    /* A ring buffer of the reads that wait for a round of heartbeats, oldest first.  They are in
-     * ascending order of `round`, except that reads with no round assigned yet (0) come last. */
+    /* A ring buffer of the reads that wait for a round of heartbeats to confirm the leadership,
+     * oldest first.  Each read has the number of the round that it waits for, and these numbers
+     * ascend.  Reads that have not been assigned a round yet have the number 0, and come last. */
     struct pending_read reads[RAFT_READS_MAX];
 
     /* The update that raft_step is filling in.  It is NULL outside raft_step. */

@@ -36,8 +36,8 @@ raft_term terms_last(const struct raft_terms *terms);
  * the oldest term, which raises `base`, and returns true. */
 bool terms_append(struct raft_terms *terms, raft_term term, uint64_t count);
 
-/* Drops the entries up to and including `index`, which becomes the new `base`.  Requires base <=
- * index <= last. */
+/* Drops the entries up to and including `index`, which becomes the new `base`.  `index` must lie
+ * between `base` and `last`, inclusive. */
 void terms_compact(struct raft_terms *terms, raft_index index);
 
 /* Drops all entries, and leaves an empty log that begins after `base`. */

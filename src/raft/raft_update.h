@@ -1,5 +1,5 @@
-/* raft_update.h - what the event handlers use to change the log and to fill in the update, which
- * raft_step returns to its caller. */
+/* raft_update.h - helpers for the Raft core's event handlers.  They change the log, and fill in the
+ * update that raft_step returns to its caller. */
 #ifndef RAFT_RAFT_UPDATE_H
 #define RAFT_RAFT_UPDATE_H
 
@@ -10,13 +10,14 @@
  * can fill in its body. */
 struct raft_msg *raft_message(struct raft *r, enum raft_msg_type type, raft_id to);
 
-/* Reports a decision to the trace callback, if there is one.  `what` is a value of enum
- * raft_trace, which says what `a` to `d` mean. */
+/* Reports a decision of the Raft core to the trace callback, if there is one.  `what` is a value of
+ * enum raft_trace.  The comment on that value describes the arguments `a`, `b`, `c` and `d`. */
 void raft_emit(struct raft *r, uint32_t what, uint64_t a, uint64_t b, uint64_t c, uint64_t d);
 
-/* Asks the host, through the update, to store the event's entries[skip .. skip+n) in the log,
- * starting at index `first`.  Any existing entries from `first` on are erased.  Call this at most
- * once per event, and then call raft_log_append. */
+/* Asks the caller of the Raft core, through struct raft_update, to store `n` of the current event's
+ * entries in the log.  They begin at entries[skip], which gets the log index `first`.  Any existing
+ * entries from `first` on are erased.  Call this at most once per event, and then call
+ * raft_log_append. */
 void raft_save_entries(struct raft *r, raft_index first, uint32_t skip, uint32_t n);
 
 /* Adds `count` entries of `term` to the core's in-memory view of the log. */

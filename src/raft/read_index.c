@@ -2,22 +2,27 @@
  *
  * When a read arrives, the leader notes its commit index, and sends a round of heartbeats with a
  * new round number.  Once a majority has echoed that number or a higher one, the leader knows that
- * it was still the leader after the read arrived.  So the noted index covers every write that had
- * been committed by then.
+ * it was still the leader after the read arrived.  So the noted index covers every write that was
+ * committed before the read arrived.
  *
- * The majority is counted in the configuration C that is in use when the replies arrive, even if
- * the read began under another configuration (see B34 among the pitfalls in
- * docs/internals/TESTING.md).  This is safe.  For a proof, suppose that another leader L was
- * elected in a later term before the read arrived, under a configuration D.  Each case is
- * impossible:
+ * The configuration may change during a read.  The majority is then counted in the configuration
+ * that is in use when the replies arrive (pitfall B34 in docs/internals/TESTING.md).
  *
- *   - C and D are equal, or one directly follows the other.  Then some server both voted for L
- *     and echoed the round.  But after its vote, it would not have answered in the older term.
- *   - D is two or more configurations after C.  A configuration is appended only after the
- *     previous one is committed.  So a majority of C committed C's successor in a later term,
- *     before the read arrived.  Again, some server of that majority also echoed the round.
- *   - C is two or more configurations after D.  Then D's successor was committed in this term or
- *     earlier, yet L lacks it.  That contradicts Leader Completeness. */
+ * The rest of this comment proves that this is safe.  Call that configuration C.  The read could be
+ * stale only if another leader L had been elected in a later term, before the read arrived.  Let D
+ * be the configuration under which L was elected.  There are three cases, and each is impossible:
+ *
+ *   1. C and D are equal, or one directly follows the other.  Their majorities then overlap, so
+ *      some server both voted for L and echoed the round.  But a server that has voted for L
+ *      no longer answers heartbeats of the older term.
+ *
+ *   2. D is two or more configurations after C.  A configuration is appended only after the
+ *      previous one is committed, so C's successor was committed before the read arrived.  A
+ *      majority of C did that in a later term.  One server of that majority also echoed the
+ *      round, but it would no longer have answered in the older term.
+ *
+ *   3. C is two or more configurations after D.  Then D's successor was committed in this
+ *      leader's term or earlier.  L lacks that entry, which contradicts Leader Completeness. */
 #include "read_index.h"
 
 #include "heartbeat.h"
@@ -62,8 +67,8 @@ void read_release(struct raft *r)
         finish_oldest(r, true);
 }
 
-/* Sends heartbeats with a new round number.  Replies to earlier heartbeats cannot confirm a read,
- * because they may have been sent before the read arrived. */
+/* Sends heartbeats with a new round number.  A reply to an earlier round cannot confirm a new read,
+ * because the follower may have sent that reply before the read arrived. */
 static void begin_round(struct raft *r)
 {
     r->round++;
@@ -88,8 +93,9 @@ enum raft_status on_read(struct raft *r, uint64_t tag)
     return RAFT_OK;
 }
 
-/* Starts the reads that arrived before the leader's first commit in this term.  Those reads have no
- * read index and no heartbeat round yet.  They all share one new round of heartbeats. */
+/* Call when the leader commits an entry.  Reads that arrived before its first commit in this term
+ * could not start, and have no read index or heartbeat round yet.  This function starts them all,
+ * with one shared round of heartbeats. */
 void read_on_commit(struct raft *r)
 {
     if (r->n_reads == 0 || read_at(r, r->n_reads - 1)->round != 0)

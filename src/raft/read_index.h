@@ -12,13 +12,14 @@ bool read_knows_commit(const struct raft *r);
  * leadership.  Returns RAFT_BUSY if RAFT_READS_MAX reads are waiting. */
 enum raft_status on_read(struct raft *r, uint64_t tag);
 
-/* Call when the leader's commit index has risen.  Reads must wait until the leader has committed an
- * entry of its own term.  This function then sends the heartbeats that confirm the leadership for
- * those reads. */
+/* Call when the leader's commit index has risen.  A new leader holds back reads until it has
+ * committed an entry of its own term.  Once it has, this function sends the heartbeats that confirm
+ * the leadership for the waiting reads. */
 void read_on_commit(struct raft *r);
 
-/* Adds to the current raft_update each waiting read for which a majority has answered a heartbeat,
- * and so confirmed the leadership.  The caller of raft_step may then serve those reads. */
+/* Finds the waiting reads for which a majority has confirmed this server's leadership by answering
+ * a heartbeat, and adds them to the current raft_update.  The caller of raft_step may then serve
+ * those reads. */
 void read_release(struct raft *r);
 
 /* Reports all waiting reads as failed.  Call when this server loses its leadership. */

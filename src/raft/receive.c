@@ -1,8 +1,8 @@
 /* receive.c - validates an incoming message, adopts its term if that is higher, and passes the
  * message to its handler.
  *
- * Messages come from the network, so their content is never asserted.  A message that no correct
- * peer can have sent is refused before any state has changed. */
+ * Messages come from the network, so bad content must never trigger an assertion.  A message that
+ * no correct peer can have sent is refused before any state has changed. */
 #include "receive.h"
 
 #include "election.h"
@@ -101,10 +101,11 @@ static bool is_reply(const struct raft_msg *msg)
            msg->type == RAFT_HEARTBEAT_REPLY;
 }
 
-/* A message from this server to itself is valid only if it is its own vote, or the acknowledgement
- * of its own entries.  Any other sender is valid, even an unknown one, or else a new server could
- * not join: "servers process incoming RPC requests without consulting their current configurations"
- * (thesis 4.1). */
+/* A message that this server sends to itself is valid only if it grants the server its own vote, or
+ * acknowledges its own entries.
+ *
+ * Any other sender is valid, even an unknown one.  Otherwise a new server could not join: "servers
+ * process incoming RPC requests without consulting their current configurations" (thesis 4.1). */
 static bool has_valid_sender(const struct raft *r, const struct raft_msg *msg)
 {
     if (msg->to != r->config.self || msg->from == 0)
@@ -115,9 +116,9 @@ static bool has_valid_sender(const struct raft *r, const struct raft_msg *msg)
     return true;
 }
 
-/* Returns true if `msg` is a reply from a non-member, which must be ignored.  A member counts as a
- * non-member if it replies from a different data directory than the recorded one, because it has
- * then lost its disk.
+/* Returns true if `msg` is a reply from a non-member, which must be ignored.  That includes a
+ * member whose reply names a different data directory (incarnation) than the configuration records,
+ * because that member has lost its disk.
  *
  * There is one exception.  A leader still sends the log to recently removed servers, so it accepts
  * their replies if they carry the leader's current term. */

@@ -2,11 +2,12 @@
  * replies (paper §5.3, §5.4.2).
  *
  * At first the leader does not know where a follower's log matches its own.  So it probes: it sends
- * one append at a time, and moves back after each refusal.  Once an append is accepted, the leader
- * sends further appends without waiting for replies.  progress.h has these states.
+ * one append at a time, and tries an earlier index after each refusal.  Once an append is accepted,
+ * the leader sends further appends without waiting for replies.  progress.h defines a state for
+ * each of these phases.
  *
- * The leader's own copy counts like a follower's.  The leader sends itself an append reply, which
- * arrives when its disk write is durable. */
+ * The leader's own log counts towards the majority in the same way as a follower's.  The leader
+ * sends itself an append reply, which arrives when its disk write is durable. */
 #include "replication.h"
 
 #include "joint_consensus.h"
@@ -131,10 +132,10 @@ enum raft_status on_propose(struct raft *r, const enum raft_kind *kinds, uint32_
 
 /* ---- Handling replies */
 
-/* Records that the sender of a reply is alive, and returns its progress.  If the sender's
- * incarnation (the id of its data directory) has changed, it has lost the entries that it
- * acknowledged, so its progress starts over.  This can happen to a learner whose incarnation is not
- * recorded in the configuration. */
+/* Records that the follower that sent `msg` is alive, and returns the leader's progress record for
+ * it.  If the follower's incarnation (the id of its data directory) has changed, it has lost the
+ * entries that it acknowledged, so the record is reset.  This can happen to a learner whose
+ * incarnation is not recorded in the configuration. */
 struct progress *replicate_note_reply(struct raft *r, const struct raft_msg *msg)
 {
     uint32_t slot = raft_slot(r, msg->from);
@@ -186,18 +187,18 @@ static void become_probe(struct raft *r, uint32_t slot)
 
 /* Handles a reply that says a server's log is durable and matches the leader's up to `match`.
  *
- * The leader also sends such a reply to itself when its own disk write finishes.  That reply is
- * valid however late it arrives, because the entries cannot have changed.  on_message drops replies
- * from older terms, and within its term a leader "never overwrites or deletes entries in its log"
- * (Leader Append-Only, paper §5.3). */
+ * The leader also sends such a reply to itself when its own disk write finishes.  That reply stays
+ * valid however late it arrives, because the written entries cannot have changed.  If the term has
+ * changed, on_message drops the reply.  If it has not, the leader "never overwrites or deletes
+ * entries in its log" (Leader Append-Only, paper §5.3). */
 static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
 {
     struct progress *p = &r->progress[slot];
     bool answers_probe = p->state == PROGRESS_PROBE && match + 1 >= p->next;
     bool advanced = progress_matched(p, match);
-    /* Stop probing only if this reply answers the current probe.  If the probe carried entries, the
-     * reply must also raise `p->match`.  Otherwise the reply is stale, and acting on it would send
-     * all entries again. */
+    /* Stop probing for the point where the two logs match only if this reply answers the current
+     * probe.  If the probe carried entries, its reply must raise `p->match`.  A reply that does not
+     * is stale, and acting on it would send all entries again. */
     if (answers_probe && (advanced || (p->probe_empty && match == p->match)))
         progress_become_replicate(p);
     /* If the follower's log now reaches the leader's last compacted entry, the follower needs no
@@ -209,13 +210,13 @@ static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
         advance_commit(r);
 }
 
-/* Returns true if a follower's refusal of an append shows that the last matching entry of the two
- * logs is one that the leader has compacted.  `agree` is the leader's estimate of that entry's
- * index.
+/* Call when a follower has refused an append.  Returns true if the follower's log stops matching
+ * the leader's before `log.base`, the last entry that the leader has compacted.  `agree` is the
+ * leader's estimate of the last matching index.
  *
- * `agree` alone cannot tell, because terms_find never goes below `log.base`, the last compacted
- * entry.  The logs do not match at `log.base` if the follower's hint has a lower index (`conflict`)
- * or a lower term (`conflict_term`) than that entry. */
+ * That estimate comes from terms_find, which never returns less than `log.base`.  So this function
+ * also examines the follower's reply: the logs differ at `log.base` if the reply has a lower index
+ * (`conflict`) or a lower term (`conflict_term`) than that entry. */
 static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg, raft_index agree)
 {
     return agree < r->log.base || msg->append_reply.conflict < r->log.base ||
@@ -228,10 +229,10 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
 {
     struct progress *p = &r->progress[slot];
     raft_index prev = msg->append_reply.match;
-    /* Ignore a stale refusal.  It is stale if the follower has acknowledged `prev` since, if the
-     * leader is now probing another index, or if the leader has already gone back to resend.  One
-     * lost append makes the follower refuse all later ones, and each of those refusals would
-     * otherwise trigger another resend. */
+    /* One lost append makes the follower refuse all later appends.  Resending for each of those
+     * refusals would be wasteful, so ignore a refusal that is stale.  It is stale if the follower
+     * has acknowledged `prev` since, if the leader is now probing another index, or if the leader
+     * has already begun to resend. */
     bool is_acknowledged_since = prev <= p->match || msg->append_reply.conflict < p->match;
     bool has_gone_back = p->state == PROGRESS_PROBE ? prev != p->next - 1 : p->resent;
     bool is_stale =
@@ -240,13 +241,14 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
-    /* Find `agree`, the last index at which the two logs may still match.  The leader skips its own
-     * entries with a term above `conflict_term`, because the follower cannot have them.  This is
-     * how it can "decrement nextIndex to bypass all of the conflicting entries in that term" (paper
-     * §5.3).
+    /* Find `agree`, the last index at which the leader's and the follower's logs may still match.
+     * The leader skips its own entries with a term above `conflict_term`, because the follower
+     * cannot have them.  This is how it can "decrement nextIndex to bypass all of the conflicting
+     * entries in that term" (paper §5.3).
      *
-     * If an append was merely lost, `agree` is the last entry that reached the follower.  That
-     * entry may not be on the follower's disk yet, so `match` is not raised to it. */
+     * If the follower refused only because an earlier append was lost, `agree` is the last entry
+     * that the follower has received.  That entry may not be on the follower's disk yet, so
+     * p->match is not raised to `agree`. */
     raft_index agree =
         terms_find(&r->log, msg->append_reply.conflict, msg->append_reply.conflict_term);
     if (agree >= prev)
@@ -278,8 +280,8 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
         /* This reply committed the leader's own removal, and the leader has stepped down. */
         return;
     }
-    /* If the sender is a witness, this reply may have led to its removal from the cluster.  Its
-     * slot then no longer exists. */
+    /* If the sender is a witness, handling this reply may have removed it from the cluster.  In
+     * that case `slot`, its index in the leader's per-member arrays, is no longer valid. */
     if (slot < r->n_slots)
         replicate_to(r, slot);
     transfer_advance(r);

@@ -75,13 +75,14 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
 }
 
 /* Implements "If RPC request or response contains term T > currentTerm: set currentTerm = T,
- * convert to follower" (paper, Figure 2, Rules for Servers, All Servers), with a limit.
+ * convert to follower" (paper, Figure 2, Rules for Servers, All Servers).
  *
- * Without the limit, one message with the highest possible term would end all elections for good.
- * So a single peer can raise the term by at most RAFT_TERM_JUMP_MAX per election timeout.  If two
- * different members send terms beyond that limit, the lower of their terms is trusted.  A message
- * whose term is still too high raises the term as far as allowed, and is then ignored as if it were
- * lost. */
+ * It adds a limit, because one message with the highest possible term would otherwise end all
+ * elections for good.  A single peer can raise the term by at most RAFT_TERM_JUMP_MAX per election
+ * timeout.  A higher term is accepted only if two different members have sent at least that term.
+ *
+ * If the message's term is too high, the function raises this server's term as far as allowed, and
+ * returns false.  The message is then ignored as if it were lost. */
 bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
 {
     if (r->now >= r->term_limit_until) {
@@ -105,9 +106,12 @@ bool follow_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
     return is_allowed;
 }
 
-/* Begins the PreVote phase (thesis 9.6).  The server forgets its leader.  If it remembered a dead
- * leader, it would refuse to vote for other servers that have also timed out (etcd issue #8334).  A
- * candidate that falls back to this phase keeps the votes that it has collected, because its term
+/* Begins the PreVote phase (thesis 9.6).
+ *
+ * The server forgets its leader.  Otherwise it would stay loyal to a dead leader, and refuse to
+ * vote for other servers that have also timed out (etcd issue #8334).
+ *
+ * A candidate that falls back to this phase keeps the votes that it has collected, because its term
  * has not ended. */
 void become_precandidate(struct raft *r)
 {

@@ -2,9 +2,11 @@
  * thesis chapter 5).
  *
  * The Raft core never sees a snapshot's data, so lost, repeated or late chunks do not matter here.
- * The leader only offers a snapshot.  On the follower, the caller of raft_step fetches the
- * snapshot, and reports RAFT_INSTALLED when it is complete.  Appends, votes and elections continue
- * during the download, which avoids the pitfall listed as B57 in docs/internals/TESTING.md. */
+ * The leader only tells a follower that it needs a snapshot.  On the follower, the caller of
+ * raft_step fetches the snapshot, and reports RAFT_INSTALLED when it is complete.
+ *
+ * The follower keeps handling appends, votes and elections during the download, instead of blocking
+ * (pitfall B57 in docs/internals/TESTING.md). */
 #include "snapshot.h"
 
 #include "election.h"
@@ -45,8 +47,9 @@ enum raft_status on_compacted(struct raft *r, raft_index last)
 
 /* ---- Offering a snapshot, on the leader */
 
-/* "The leader must occasionally send snapshots to followers that lag behind", when it "has already
- * discarded the next log entry that it needs to send" (paper §7).
+/* Decides whether the follower in `slot` needs a snapshot.  "The leader must occasionally send
+ * snapshots to followers that lag behind", when it "has already discarded the next log entry that
+ * it needs to send" (paper §7).
  *
  * An append needs the term of the entry before its first one.  The term of the last compacted
  * entry, `log.base`, is still known.  So an append can start at base + 1, but no earlier (pitfall
@@ -73,10 +76,11 @@ void snapshot_if_needed_all(struct raft *r)
 void snapshot_offer(struct raft *r, uint32_t slot)
 {
     r->progress[slot].probe_sent = true;
-    /* `log.base` is normally at or below the commit index.  But after thousands of terms without a
-     * commit, the Raft core must forget the terms of some uncommitted entries, which moves
-     * `log.base` beyond the commit index.  No snapshot can include `log.base` then, so offer none
-     * until more entries are committed. */
+    /* The offered snapshot must include `log.base`, the last entry that the Raft core treats as
+     * compacted.  That entry is normally committed.  But the core remembers only a limited number
+     * of terms.  After thousands of terms without a commit, it must forget some uncommitted
+     * entries, which moves `log.base` beyond the commit index.  A snapshot cannot include
+     * uncommitted entries, so offer none until more entries are committed. */
     if (r->log.base > r->commit)
         return;
     struct raft_msg *msg = raft_message(r, RAFT_SNAPSHOT, r->slot_id[slot]);
@@ -120,9 +124,9 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
  *     so it cannot tell whether it must keep later entries that it has acknowledged. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
-    /* A server that has lost its state accepts any snapshot that reaches at least the start of its
-     * log.  The snapshot's term may be above the server's own, because the server has been ignoring
-     * all messages. */
+    /* A server that has lost its state accepts any snapshot whose last entry is at or after
+     * `log.base`.  The snapshot's term may be higher than the server's current term, because a
+     * server without a state ignores all messages and so misses new terms. */
     if (r->stateless)
         return last <= RAFT_NUMBER_MAX && last_term > 0 && last_term <= RAFT_NUMBER_MAX &&
                (last > r->log.base || (last == r->log.base && last_term == r->log.base_term));
@@ -130,18 +134,19 @@ static bool is_installable(const struct raft *r, raft_index last, raft_term last
            last_term <= r->term && last >= r->log.base;
 }
 
-/* Implements rules 6 and 7 of the InstallSnapshot RPC (paper §7): "If existing log entry has same
- * index and term as snapshot's last included entry, retain log entries following it and reply", and
- * otherwise "Discard the entire log".  The discarded entries after `last` cannot be committed,
- * because they follow an entry that conflicts with a committed one.
+/* Updates the log after a snapshot that ends at the entry `last` has been installed.  This follows
+ * rules 6 and 7 of the InstallSnapshot RPC (paper §7).  If the log has an entry at `last` with the
+ * term `last_term`, the entries after it are kept.  Otherwise the whole log is discarded.
+ * Discarded entries after `last` cannot be committed, because they follow an entry that conflicts
+ * with a committed one.
  *
  * Installing a snapshot never lowers the term, and never clears the vote within a term (pitfalls B3
  * and B4 in docs/internals/TESTING.md).
  *
- * It is safe for a candidate to remain a candidate, although its vote requests described its old
- * log.  It can win only if that old log had every entry committed in earlier terms.  In that case,
- * the snapshot's additional entries must come from the leader of a later term, so the winner is
- * already outdated and cannot commit anything. */
+ * A candidate may remain a candidate, although its vote requests described its old log.  Suppose
+ * that it wins.  Then its old log had every entry that was committed in earlier terms.  So any
+ * entries that the snapshot added were committed by the leader of a later term.  The winner's term
+ * is therefore already outdated, and the winner cannot commit anything. */
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
                               const struct raft_members *members)
 {

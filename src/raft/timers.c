@@ -51,10 +51,14 @@ void election_timer_reset(struct raft *r, enum election_wait wait)
     r->timer.random = random_next(r);
 }
 
-/* Returns when the election timer expires.  Each call recomputes the deadline from the latest
- * latencies, so the deadline is postponed while a slow disk is still writing a vote.  The random
- * part of the timeout also grows with the latency.  Otherwise distant candidates would time out
- * almost together, and keep splitting the votes. */
+/* Returns the time at which the election timer expires.
+ *
+ * The timeout grows with the measured latency, and each call uses the latest measurement.  So the
+ * deadline moves later while a slow disk is still writing a vote.
+ *
+ * The random part of the timeout grows with the latency too.  Otherwise, on a slow network,
+ * candidates would time out before they heard from each other, and would keep splitting the
+ * vote. */
 raft_msec election_deadline(const struct raft *r)
 {
     enum { FRACTION_BITS = 16 };
@@ -64,8 +68,10 @@ raft_msec election_deadline(const struct raft *r)
     raft_msec earliest = r->timer.since + at_least(c->election_min_ms, LATENCIES_MIN * latency);
     if (r->leader != 0)
         earliest += r->latency.pause_ms;
-    /* A server that promised a leader not to vote for others must not vote for itself either.  The
-     * promise can outlast the timeout if the server had a longer timeout before its restart. */
+    /* This server may have promised a leader not to vote for another server before
+     * `promised_until`.  It must not start an election and vote for itself before then either.  The
+     * promise can outlast the election timeout if the server made it before a restart, with a
+     * longer timeout. */
     if (earliest < r->promised_until)
         earliest = r->promised_until;
     raft_msec spread = c->election_max_ms - c->election_min_ms + 1;

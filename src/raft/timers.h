@@ -11,8 +11,8 @@
  * first write its vote to disk. */
 void election_timer_reset(struct raft *r, enum election_wait wait);
 
-/* Returns when the election timer expires.  The result can change with each RAFT_LATENCY event, so
- * do not store it. */
+/* Returns the time at which the election timer expires.  Do not store the result: the timeout
+ * depends on the measured latencies, so each RAFT_LATENCY event can change it. */
 raft_msec election_deadline(const struct raft *r);
 
 #endif

@@ -2,17 +2,21 @@
  * is a voter that stores no log.
  *
  * In place of a log, a witness keeps a *mark*: the index and term of the last entry that it has
- * acknowledged.  It votes only for candidates whose log reaches the mark, and never campaigns.  To
- * Raft, it looks like a follower that receives a whole prefix of the leader's log at once.  So
- * quorums and the safety proof (paper §5.4.3) are unchanged.  For example:
+ * acknowledged.  The witness votes only for candidates whose log reaches the mark, and never
+ * campaigns.  To Raft, the witness looks like a follower that receives a whole prefix of the
+ * leader's log at once.  So quorums and the safety proof (paper §5.4.3) are unchanged.  For
+ * example:
  *
  *   A (leader)    1 2 3 4 5 6     entries 5 and 6 are committed by A and W
  *   B (down)      1 2 3 4         W refuses to vote for B until B has entry 6
  *   W (witness)             6
  *
- * While the mark is ahead of B's log, B cannot take over from A.  So the leader sends marks for
- * uncommitted entries only while it cannot commit without the witness.  docs/internals/WITNESS.md
- * has the numbered rules.  Rule 1, on voting, is implemented in election.c. */
+ * If A now fails, B cannot be elected, because W's mark is ahead of B's log.  To keep that rare,
+ * the leader asks the witness to acknowledge uncommitted entries only while it cannot commit them
+ * without the witness.
+ *
+ * docs/internals/WITNESS.md has the numbered rules.  Rule 1, on voting, is implemented in
+ * election.c. */
 #include "witness.h"
 
 #include "follower.h"
@@ -56,10 +60,11 @@ void on_mark(struct raft *r, const struct raft_msg *msg)
 }
 
 /* On each heartbeat, raises this witness's mark to the leader's commit index.  The mark is the
- * position that a candidate's log must reach to get the witness's vote.  Every electable server has
- * the committed entries, so the higher mark only excludes a server that has lost data.  The witness
- * acknowledges no entries here, so the mark can be saved later (rule 5 in
- * docs/internals/WITNESS.md). */
+ * index and term that a candidate's log must reach to get the witness's vote.
+ *
+ * Every server that may be elected has the committed entries, so the higher mark only excludes a
+ * server that has lost data.  The witness acknowledges no entries here, so the mark need not be
+ * saved at once (rule 5 in docs/internals/WITNESS.md). */
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     raise_mark(r, (struct raft_position){ msg->heartbeat.commit, msg->heartbeat.commit_term });
@@ -73,10 +78,11 @@ void witness_save_if_due(struct raft *r)
 }
 
 /* Runs before a witness answers a vote request.  The witness refuses a candidate whose log ends
- * before `mark`, the highest log position that a leader has reported.  If the mark on disk
- * (`saved_mark`) would not cause that refusal, this function saves the current mark.  Otherwise the
- * witness could vote for the same candidate after a restart (rule 5 in
- * docs/internals/WITNESS.md). */
+ * before `mark`, the highest log position that a leader has reported.
+ *
+ * The copy of the mark on disk (`saved_mark`) may be older.  If that older mark would let this
+ * candidate pass, the witness could vote for it after a restart.  So in that case, save the current
+ * mark now (rule 5 in docs/internals/WITNESS.md). */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg)
 {
     struct raft_position candidate = { msg->vote.last, msg->vote.last_term };
@@ -109,17 +115,18 @@ static raft_index stored_with(const struct raft *r, raft_index witnessed)
  * docs/internals/WITNESS.md).  `stored` is the highest index that a majority has without the
  * witness.  `markable` is the highest index that a majority would have if the witness were counted.
  *
- * The witness is needed at once if too few of the other voters are reachable.  Otherwise the
- * decision depends on how fast those voters are.  Their speed is measured in rounds, as for a new
- * server in thesis 4.2.1.  A round ends when `stored` reaches the value that `markable` had at the
- * round's start.
+ * The witness is needed at once if the other reachable voters are not a majority.  Otherwise the
+ * decision depends on how fast those voters store entries.  Their speed is measured in rounds, as
+ * for a new server in thesis 4.2.1.  A round ends when `stored` reaches the value that `markable`
+ * had at the round's start.
  *
- *   - While the witness is not needed, any increase of `stored` also ends the round.  If a round
- *     lasts longer than the timeout, the witness becomes needed.
- *   - If a round ends within the timeout, the voters have caught up, and the witness is no longer
- *     needed.
- *   - The witness is also dropped if the voters progress steadily but their backlog does not
- *     shrink.  They can then catch up only if new writes have to wait for them. */
+ * While the witness is not needed, any increase of `stored` also ends the round.  The witness
+ * becomes needed if a round lasts longer than `timeout`.
+ *
+ * The witness stops being needed in two cases:
+ *   - A round ends within `timeout`, so the other voters have caught up.
+ *   - The other voters progress steadily, but their backlog does not shrink.  They would never
+ *     catch up while the witness lets commits run ahead, so new writes must wait for them. */
 static void check_need(struct raft *r, raft_index stored, raft_index markable)
 {
     struct witness_use *use = &r->witness;
@@ -153,15 +160,17 @@ void witness_send_mark(struct raft *r, uint32_t slot)
     msg->mark.index = r->progress[slot].marked;
 }
 
-/* Sends each witness a "mark": the log index up to which the witness should acknowledge entries.  A
- * witness refuses to vote for a candidate whose log ends before its mark, so a mark ahead of all
- * logs would block every election (rule 3 in docs/internals/WITNESS.md).  The leader therefore
- * marks only entries that are already durable on so many other voters that the witness's
- * acknowledgement commits them.
+/* Sends each witness (a voter without a log) a "mark": the log index up to which the witness should
+ * acknowledge entries.
  *
- * While commits do not need the witness, the leader marks only its last no-op or configuration
- * entry, once that entry is committed.  This mark cannot prevent a failover, and the reply proves
- * that the witness's disk works. */
+ * A witness refuses to vote for a candidate whose log ends before the mark.  A mark beyond the end
+ * of every log would therefore block all elections (rule 3 in docs/internals/WITNESS.md).  So the
+ * leader marks an entry only when enough other voters have stored it that the witness's
+ * acknowledgement will commit it.
+ *
+ * While the other voters can commit entries without the witness, the leader marks only its last
+ * no-op or configuration entry, and only after that entry is committed.  Marking a committed entry
+ * cannot prevent the election of a new leader.  The witness's reply proves that its disk works. */
 void witness_advance(struct raft *r)
 {
     struct witness_use *use = &r->witness;
@@ -178,8 +187,9 @@ void witness_advance(struct raft *r)
         mark = markable;
     else if (r->last_noop <= r->commit)
         mark = r->last_noop;
-    /* The witness stores the index `mark` together with the message's term.  So send `mark` only if
-     * that entry is from the current term. */
+    /* `mark` is the log index that the witness is asked to acknowledge.  The witness has no log, so
+     * it records the message's term as the term of that entry.  Therefore send `mark` only if the
+     * entry is from the current term. */
     bool is_own_term = terms_at(&r->log, mark) == r->term;
     for (uint32_t i = 0; is_own_term && i < r->members.n; i++) {
         if (!slot_is_witness(r, i) || mark <= r->progress[i].marked)

@@ -64,14 +64,15 @@ struct cluster_log {
     uint64_t witness_logged_ms;
     /* When we last logged that other nodes have formed the cluster without this node, or 0. */
     uint64_t late_logged_ms;
-    /* If initial members are missing, we log advice to start the cluster from a single node.  This
-     * is the address of the node named in the last such advice, or "" if there was none. */
+    /* If some initial members of a new cluster never appear, this node logs the advice to start the
+     * cluster from a single node.  This field holds the address of the node that the advice last
+     * named, or "" if no advice was logged. */
     char advised_first[ADDRESS_MAX + 1];
 };
 
-/* Returns false once loop_stop has been called.  During a shutdown, the node is freed while the
- * transport can still deliver events.  So each of the transport's callbacks calls this function
- * first. */
+/* Returns true if the node still exists, which is so until loop_stop is called.  During a shutdown,
+ * the node is freed while the transport can still deliver events.  So each of the transport's
+ * callbacks checks this first. */
 static bool node_exists(const struct cluster_log *log)
 {
     return log->process->loop.node != NULL;
@@ -100,9 +101,10 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
         log->node_events.on_unsent(log->node_events.arg, peer, frame);
 }
 
-/* Call when `peer` has refused this node with the message `why`.  This node may still be waiting
- * for the initial members of a new cluster, while the message shows that the peer already runs a
- * cluster without this node.  In that case, logs the command to join the peer's cluster. */
+/* Detects that this node has started too late to found a cluster, and then logs the command to join
+ * that cluster instead.  Call when `peer` has refused this node with the message `why`.  The node
+ * is too late if it is still waiting for the initial members, but `why` shows that the peer already
+ * runs a cluster without it. */
 static void log_late_start(struct cluster_log *log, raft_id peer, const char *why)
 {
     struct node_status status;
@@ -219,8 +221,9 @@ static void count_voters(const struct cluster_log *log, const struct node_status
     out->needed = status->bootstrapping ? out->voters : out->voters / 2 + 1;
 }
 
-/* Returns true if this node has known a leader since the process started.  This uses the node's own
- * counter, because our timer could miss a leader that lasted only briefly. */
+/* Returns true if this node has known a leader since the process started.  It asks for the node's
+ * count of leader changes, because the periodic check in this file could miss a leader that lasted
+ * only briefly. */
 static bool had_leader_before(const struct cluster_log *log)
 {
     struct node_stats stats;
@@ -272,8 +275,8 @@ static void log_waiting(struct cluster_log *log, const struct node_status *statu
  * start it without them: the running node with the lowest address should start alone, and the
  * others should join it.  The advice is logged again if a node with a lower address appears.
  *
- * No advice is logged once a peer has refused this node.  That peer belongs to another cluster, and
- * its refusal already says what to do. */
+ * No advice is logged once a peer has refused this node's messages.  That peer belongs to another
+ * cluster, and the message in its refusal already tells the operator what to do. */
 static void log_first_start(struct cluster_log *log, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
@@ -281,9 +284,10 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
         log->process->options.storage != STORAGE_LMDB)
         return;
     count_voters(log, status, &count);
-    /* Once the advice has named a node to start alone, never name a node with a higher address
-     * instead.  The first node may be silent only because the operator has stopped it in order to
-     * follow the advice. */
+    /* The logged advice tells the operator to start one node alone: the running node with the
+     * lowest address.  Once it has named a node, never switch to a node with a higher address.  The
+     * named node may have gone silent only because the operator has stopped it in order to follow
+     * the advice. */
     if (count.seen == count.needed || count.first[0] == '\0' ||
         (log->advised_first[0] != '\0' && strcmp(count.first, log->advised_first) >= 0))
         return;
@@ -292,8 +296,9 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
 }
 
 /* Logs an error if a witness (a voter without data) prevents an election although enough voters are
- * running.  Either the witness refuses this node for lacking writes, or a new cluster has more than
- * one witness. */
+ * running.  There are two cases.  Either the witness refuses to vote for this node, because this
+ * node lacks writes that another node has.  Or a new cluster has more than one witness, which is
+ * not allowed. */
 static void log_witness(struct cluster_log *log, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;

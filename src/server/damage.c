@@ -26,9 +26,9 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
-/* The process restarts to check its files when damage is reported.  If that check finds nothing,
- * and damage is reported again within this time, the process exits instead of restarting in an
- * endless loop. */
+/* When the process detects damaged data, it restarts to check its files.  If that check finds
+ * nothing, but damage is detected again within this time, the process exits.  Otherwise it could
+ * restart in an endless loop. */
 enum { FALSE_ALARM_MS = 10 * 1000 };
 
 static const char OWN_PROGRAM[] = "/proc/self/exe";
@@ -39,8 +39,9 @@ static struct {
     char path[DATA_PATH_MAX];
     char **argv;
     char *doctor_command;
-    /* If damaged data is found at or after this time, the process restarts itself.  If it is found
-     * earlier, the process exits.  UINT64_MAX forbids restarts. */
+    /* The earliest time at which the process may react to damaged data by restarting itself, in
+     * order to check its files.  Before that time, it exits instead.  UINT64_MAX forbids
+     * restarts. */
     _Atomic uint64_t restart_from_ms;
     struct sigaction before[NSIG];
 } watch;
@@ -73,7 +74,9 @@ void server_restart(void)
 
 static void on_panic(enum exit_status status)
 {
-    /* Any panic may be a symptom of damaged files, except a refusal by the cluster. */
+    /* Any panic may be a symptom of damaged files, so request a check of the data directory at the
+     * next start.  The exception is EXIT_STATUS_REFUSED, which means that the other members have
+     * refused this node. */
     bool check_is_requested =
         status != EXIT_STATUS_REFUSED && data_directory_request_check(watch.path);
     if (check_is_requested && status == EXIT_STATUS_CORRUPT && may_restart()) {
@@ -97,8 +100,9 @@ enum startup_check server_watch_damage(const struct process *process)
     memcpy(watch.argv + 1, process->argv, (size_t)process->argc * sizeof *watch.argv);
     watch.argv[0] = program_invocation_name;
     watch.argv[1] = server;
-    /* On finding damage, the process normally restarts in order to check its files.  Forbid that if
-     * this start already checks them, because the restart would only repeat the failure. */
+    /* When the process finds damage, it normally restarts itself and checks its files at startup.
+     * If the current startup already includes that check, forbid the restart, because it would only
+     * find the same damage again. */
     watch.restart_from_ms = check == CHECK_NONE ? 0 : UINT64_MAX;
     panic_set_hook(on_panic);
     for (size_t i = 0; i < sizeof crash_signals / sizeof crash_signals[0]; i++)

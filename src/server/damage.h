@@ -1,5 +1,5 @@
-/* damage.h - makes the process restart and check its files when it finds them damaged.  damage.c
- * explains why it restarts instead of handling the error. */
+/* damage.h - when the process finds its data files damaged, makes it restart and check those files.
+ * damage.c explains why the process does not handle the error without a restart. */
 #ifndef SERVER_DAMAGE_H
 #define SERVER_DAMAGE_H
 
@@ -9,9 +9,9 @@
 
 struct process;
 
-/* Installs a panic hook and handlers for crash signals.  After detected damage or a crash, they
- * make the next startup check the whole data directory.  Call this before opening the directory.
- * Returns the check that the current startup has to make. */
+/* Installs a panic hook and handlers for crash signals.  If this process finds damaged data or
+ * crashes, they make the next startup check the whole data directory.  Call this before opening the
+ * directory.  Returns how thoroughly the current startup must check the directory. */
 enum startup_check server_watch_damage(const struct process *process);
 
 /* Call this if start-up has failed with EXIT_STATUS_CORRUPT.  If the data files were not checked
@@ -20,8 +20,9 @@ enum startup_check server_watch_damage(const struct process *process);
 void server_damage_at_start(void);
 
 /* Call this when the node begins to run.  From then on, if damaged data is found, the process
- * restarts to check its files instead of exiting.  If the process has just restarted for a check
- * that found no damage, the next restart is allowed only after ten seconds. */
+ * restarts to check its files instead of exiting.  If the process has just restarted for such a
+ * check and found no damage, it still exits during the next ten seconds, to avoid a restart
+ * loop. */
 void server_allow_restart(const struct process *process);
 
 /* Call this when a shutdown begins.  From then on, the process exits instead of restarting if it

@@ -1,9 +1,9 @@
 /* directory_advice.c - builds the shell commands that the server, `holdfast doctor` and `holdfast
  * recover` suggest when a node cannot use its data directory.
  *
- * The directory may hold the last copy of the data, and only the operator can know that.  So none
- * of the commands deletes anything.  If the operator runs a command that moves data a second time,
- * the command fails, because its target already exists. */
+ * The directory may hold the last copy of the data, and only the operator can know whether it does.
+ * So none of the commands deletes anything.  A command that moves data fails if its target already
+ * exists, so running it twice is safe. */
 #include <holdfast/directory_advice.h>
 
 #include "mount_check.h"
@@ -62,9 +62,9 @@ static void retired_path(const char *path, char out[ASIDE_PATH_MAX])
         snprintf(out, ASIDE_PATH_MAX, "%s.%u" RETIRED_SUFFIX, path, n);
 }
 
-/* Returns a shell command that moves the data in `path` to the unused name that `choose_target`
- * finds.  If the directory itself cannot be renamed, as with a mount point, the command moves its
- * contents into a new subdirectory. */
+/* Returns a shell command that moves the data directory `path` out of the way, to an unused name
+ * that `choose_target` finds.  If the directory itself cannot be renamed, as with a mount point,
+ * the command moves its contents into a new subdirectory. */
 static char *move_command(const char *path,
                           void (*choose_target)(const char *path, char out[ASIDE_PATH_MAX]))
 {
@@ -104,9 +104,9 @@ char *server_retire_command(const char *path)
     return move_command(path, retired_path);
 }
 
-/* The returned command renames a data directory on another machine, where we cannot check which
- * names are unused.  So the new name includes the current time, which makes a clash with an earlier
- * rename unlikely. */
+/* Returns a shell command that renames the data directory `path` on another machine.  We cannot
+ * check which names are unused there.  So the new name includes the current time, which makes a
+ * clash with an earlier rename unlikely. */
 char *server_remote_aside_command(const char *path)
 {
     char aside[ASIDE_PATH_MAX], *text;
@@ -203,11 +203,12 @@ static bool on_row(void *arg, struct slice key, struct slice text)
 }
 
 /* Writes the other members' addresses to `out`.  They come from the member list in the log's
- * database.  If that list is empty, or `from_both` is set, the list in the state database is read
+ * database.  If that list is empty, or `from_both` is set, the list in the state's database is read
  * as well.
  *
- * Only the log records this node's own address.  If the log is unreadable, the own address stays in
- * the result.  That is harmless, because --join skips it. */
+ * The state's list includes this node, but only the log says which address is this node's own.  So
+ * if the log is unreadable, `out` may include this node's address.  That is harmless, because a
+ * node ignores its own address in --join. */
 static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX])
 {
     struct stored_members members = { 0 };
@@ -216,8 +217,9 @@ static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX
     if (includes_own)
         directory_scan_rows(path, READONLY_STATE, on_row, &members);
     strcpy(out, members.is_known || members.list.n > 0 ? "" : "ADDRESS");
-    /* The member list in the state includes this node.  So if the list has only one address, that
-     * address is this node's own, and there are no other members to report. */
+    /* The member list in the state includes this node, but here this node's own address is unknown.
+     * If the list has only one address, it must be this node's, so there are no other members to
+     * report. */
     if (includes_own && members.own[0] == '\0' && members.list.n == 1)
         return;
     for (uint32_t i = 0; i < members.list.n; i++)

@@ -1,8 +1,9 @@
-/* etcd_settings.c - maps the common settings of etcd's server to advice on Holdfast's equivalents.
+/* etcd_settings.c - tells a user who passes one of etcd's common server settings what to use in
+ * Holdfast instead.
  *
- * We warn only about environment variables that are in the table, and not about every ETCD_
- * variable, because other programs set such variables too.  For example, Kubernetes gives each pod
- * ETCD_PORT and ETCD_SERVICE_HOST if a service is named etcd. */
+ * etcd also reads its settings from ETCD_ environment variables.  We warn only about those that
+ * match the table below, because other programs set ETCD_ variables too.  For example, Kubernetes
+ * gives each pod ETCD_PORT and ETCD_SERVICE_HOST if a service is named etcd. */
 #include <holdfast/etcd_settings.h>
 
 #include <holdfast/command_line.h>

@@ -1,9 +1,10 @@
 /* listen_check.c - checks that the node can listen on its addresses.
  *
  * The check runs before the data directory is created, so that a mistyped address is never stored
- * there.  At boot, however, the network or DNS may come up later than the node.  So a node that has
- * run before with its current Raft address does not fail if an address is unavailable, but waits
- * for it. */
+ * there.
+ *
+ * At boot, the network or DNS may come up later than the node.  So if the node has run before with
+ * its current Raft address, it waits for an unavailable address instead of failing. */
 #include "listen_check.h"
 
 #include "process.h"

@@ -8,14 +8,14 @@
 
 struct process;
 
-/* Waits until all of the node's addresses resolve and belong to this machine.  A node waits only if
- * it has run before with its current Raft address.  Returns false if SIGTERM or SIGINT has ended
- * the wait. */
+/* Waits until all of the node's addresses resolve and belong to this machine.  If the node has
+ * never run with its current Raft address before, returns at once instead.  Returns false if
+ * SIGTERM or SIGINT has ended the wait. */
 bool server_await_addresses(const struct process *process);
 
-/* Checks that all of the node's ports can be bound, and warns if other machines could not reach
- * them.  On failure, returns the error of http_check_address with a message in `why` (WHY_MAX
- * bytes). */
+/* Checks that all of the node's ports can be bound.  Also warns if a port listens only on a
+ * loopback address, although other machines are expected to connect to it.  If a port cannot be
+ * bound, returns the error of http_check_address, with a message in `why` (WHY_MAX bytes). */
 enum err server_check_addresses(struct process *process, char *why);
 
 #endif

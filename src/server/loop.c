@@ -1,10 +1,14 @@
 /* loop.c - runs the node on a libevent loop.
  *
  * In one iteration, libevent polls the sockets, and then runs the events that are ready, the most
- * urgent priority first.  Peer sockets, the storage threads' eventfd and the timers have priority
- * 0, and client sockets have priority 1.  After CLIENTS_WITHIN_MS of work for clients, libevent
- * polls again, so a burst of clients cannot hold up heartbeats.  A connection to the raft port gets
- * priority 0 only once a member has identified itself on it (src/http/stranger_queue.h).
+ * urgent priority first:
+ *
+ *   priority 0    peer sockets, the storage threads' eventfd, and the timers
+ *   priority 1    client sockets, and the event `iteration_end`
+ *
+ * After CLIENTS_WITHIN_MS of work for clients, libevent polls again, so a burst of clients cannot
+ * hold up heartbeats.  A connection to the raft port gets priority 0 only once a member has
+ * identified itself on it (src/http/stranger_queue.h).
  *
  * The node handles all input of one iteration together, in node_run at the iteration's end.  That
  * gathers many writes into one batch of log entries, and lets many reads share one round of
@@ -14,13 +18,15 @@
  *   client B sends a PUT     the node queues it
  *   `iteration_end` runs     node_run proposes both writes together
  *
- * The event `iteration_end` has priority 1.  It runs after the client sockets that the last poll
- * found ready, but before those that become ready later.  So clients cannot delay it forever.
+ * Clients cannot delay `iteration_end` forever.  It runs after the client sockets that the last
+ * poll found ready, but before those that become ready later.
  *
  * Peers could delay `iteration_end`, because libevent never gets to priority 1 while every poll
  * finds a peer socket ready.  Therefore `wake` also arms a priority-0 timer that calls node_run
- * after a millisecond.  Peers cannot starve the clients for long either: flow control limits what a
- * peer sends until it gets an answer, and the answers are sent only in node_run. */
+ * after a millisecond.
+ *
+ * Peers cannot starve the clients for long either.  Flow control makes a peer stop sending until it
+ * gets an answer, and answers are sent only in node_run. */
 #include "loop.h"
 
 #include <holdfast/clock.h>
@@ -57,9 +63,11 @@ struct event *loop_event_new(struct loop *loop, int fd, short what, enum loop_pr
 }
 
 /* Converts a time from the node's clock to libevent's clock.  The node's clock keeps counting while
- * the machine is suspended, and libevent's does not.  So loop->armed_ms is kept in libevent's time.
- * Otherwise, after a suspension, the timer would seem about to fire when libevent will really fire
- * it much later. */
+ * the machine is suspended, and libevent's does not.
+ *
+ * loop->armed_ms, the time at which the timer will fire, must be kept on libevent's clock.  On the
+ * node's clock, the timer would seem due right after a suspension, although libevent fires it much
+ * later. */
 static uint64_t to_libevent_clock(uint64_t ms)
 {
     uint64_t libevent_now_us = clock_monotonic_us();
@@ -70,11 +78,12 @@ static uint64_t to_libevent_clock(uint64_t ms)
 
 /* Makes sure that the timer fires no later than the node's next deadline.  If the deadline has
  * moved to a later time, the timer is left alone: it fires early, and is then armed again.  That is
- * cheaper, because most deadlines are postponed many times before they come.
+ * cheaper than rearming it at each change, because most deadlines are postponed many times.
  *
- * If the node has called `wake`, the timer is set a millisecond ahead, even if a deadline has
- * already passed.  The timer has priority over clients.  If it fired at once, the pieces of a long
- * task would run back to back, and no client would be served between them. */
+ * If the node has asked to run again (`woken`), the timer is set a millisecond ahead, even if a
+ * deadline has already passed.  A node that does a long task in pieces asks for that after each
+ * piece.  The timer has priority over the clients' sockets, so if it fired at once, no client would
+ * be served until the task ended. */
 static void arm(struct loop *loop)
 {
     uint64_t now = clock_boot_ms();
@@ -98,9 +107,9 @@ static void run(struct loop *loop)
     /* libevent schedules timers from a cached time.  After a long node_run that time is old, and
      * the timer would fire early. */
     event_base_update_cache_time(loop->base);
-    /* If the timer was armed only as a fallback for ending this loop iteration, it is no longer
-     * needed.  Make `arm` reschedule it, or it would wake the process needlessly after every
-     * request. */
+    /* If `bounds_iteration` is set, the timer was armed only to make sure that node_run runs soon,
+     * and node_run has now run.  Force `arm` to reschedule the timer.  Otherwise it would wake the
+     * process needlessly after every request. */
     if (loop->bounds_iteration)
         loop->armed_ms = UINT64_MAX;
     arm(loop);
@@ -110,7 +119,8 @@ static void on_iteration_end(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
     struct loop *loop = arg;
-    /* If `woken` is false, on_timer has already run the node since the wake-up. */
+    /* `woken` is set when the node has new work, and cleared when the node runs.  So if it is false
+     * here, on_timer has already done that work. */
     if (loop->node != NULL && loop->woken)
         run(loop);
 }
@@ -194,9 +204,9 @@ static struct event_base *new_base(void)
 
 bool loop_init(struct loop *loop)
 {
-    /* With custom memory functions, libevent uses malloc and memset instead of calloc.  That is
-     * faster, because glibc's calloc bypasses the thread's cache of free blocks, and evhttp
-     * allocates many zeroed blocks for each request. */
+    /* libevent replaces calloc by malloc and memset if it is given custom memory functions, so give
+     * it the standard ones.  That is faster, because glibc's calloc bypasses the thread's cache of
+     * free blocks.  It matters because evhttp allocates many zeroed blocks for each request. */
     event_set_mem_functions(malloc, realloc, free);
     memset(loop, 0, sizeof *loop);
     loop->armed_ms = UINT64_MAX;

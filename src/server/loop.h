@@ -22,8 +22,9 @@ struct loop {
     struct event_base *base;
     /* The node that this loop drives.  It is NULL before loop_start and after loop_stop. */
     struct node *node;
-    /* Fires at the node's next deadline.  While `woken` is set, it fires within a millisecond
-     * instead, in case busy peer sockets delay `iteration_end`. */
+    /* Calls node_run at the node's next deadline.  The timer is also a fallback for
+     * `iteration_end`, which busy peer sockets can delay.  So while `woken` is set, the timer fires
+     * within a millisecond. */
     struct event *timer;
     /* Calls node_run after the sockets that are ready in this loop iteration have been served. */
     struct event *iteration_end;

@@ -2,9 +2,9 @@
  * can be renamed.
  *
  * If the disk is mounted late at boot, the node finds no data below the mount point, and would
- * start empty.  A single node would then serve an empty store, and a member would be refused by its
- * cluster for good.  So before a node creates a data directory, we look in /etc/fstab for a disk
- * that belongs there and is not mounted. */
+ * start empty.  A standalone node would then serve an empty store.  A member of a larger cluster
+ * would be refused by the other members permanently.  So before a node creates a data directory, we
+ * look in /etc/fstab for a disk that belongs there and is not mounted. */
 #include "mount_check.h"
 
 #include "process.h"

@@ -11,8 +11,9 @@ struct process;
  * mounted.  It then writes a message to `why` (WHY_MAX bytes). */
 bool server_check_mounts(const struct process *process, char *why);
 
-/* Returns false if, according to /etc/fstab, the data directory should be on a disk that is not
- * mounted.  In that case, writes a message to `why` (WHY_MAX bytes). */
+/* Returns false if the directory `path` cannot be moved aside by renaming it: it is a symbolic link
+ * or a mount point, or its parent directory is not writable.  Returns true if `path` cannot be
+ * examined. */
 bool server_is_movable(const char *path);
 
 #endif

@@ -158,7 +158,8 @@ static bool check_optional(const struct options *out, char *why)
     return true;
 }
 
-/* Rejects values that the node would otherwise silently change or ignore. */
+/* Rejects option values that would not take effect, because the node would silently change or
+ * ignore them. */
 static bool check_effect(const struct options *out, char *why)
 {
     if (out->degraded_after_ms > 0 && out->degraded_after_ms < DEGRADED_AFTER_MIN_MS)
@@ -238,8 +239,8 @@ static bool check_together(struct options *out, char *why)
 }
 
 /* Finds the path of the configuration file in the flags or in HOLDFAST_CONFIG, and stores it in
- * out->config.  The flags are parsed from a copy of `argv`, because options_load parses them again
- * after it has read the file. */
+ * out->config.  Parsing the flags rearranges `argv`, so this function works on a copy: options_load
+ * must parse the original again after it has read the file. */
 static enum flags_end find_config(int argc, char **argv, struct options *out, char *why)
 {
     const char *variable = getenv("HOLDFAST_CONFIG");
@@ -254,9 +255,9 @@ static enum flags_end find_config(int argc, char **argv, struct options *out, ch
     return end;
 }
 
-/* Returns true if the list flag `name` is given a non-empty value twice, so that the second list
- * would silently replace the first.  That does not count if the flag is given an empty value in
- * between, which clears the list on purpose. */
+/* Returns true if the flag `name`, which takes a list, is given twice with a non-empty value.  The
+ * second list would silently replace the first.  An empty value in between clears the first list on
+ * purpose, so that case returns false. */
 static bool is_list_replaced(int argc, char **argv, const char *name)
 {
     bool has_entries = false;
@@ -300,10 +301,11 @@ static void unset_bootstrap(struct options *out)
     out->dns_server[0] = '\0';
 }
 
-/* Returns the default number of HTTP threads.  Half of the processors are left for the main thread
- * and the threads that write to disk.  The HTTP threads do at most four fifths of a request's work,
- * and the main thread does the rest.  So with more than four HTTP threads, the main thread would be
- * the bottleneck. */
+/* Returns the default number of HTTP threads: half of the processors, but at most four.  The other
+ * half is left for the main thread and the threads that write to disk.
+ *
+ * The main thread does at least a fifth of each request's work.  So it can keep up with at most
+ * four HTTP threads. */
 uint64_t options_default_http_threads(uint64_t processors)
 {
     return processors <= 2 ? 0 : MIN(processors / 2, 4);

@@ -73,7 +73,8 @@
 #include <unistd.h>
 
 enum {
-    /* This leaves time for a second SYN, which the kernel sends one second after a lost one. */
+    /* The timeout leaves time for one retry, because the kernel resends a lost SYN after one
+     * second. */
     PEER_CONNECT_TIMEOUT_MS = 2000,
     /* A connection to a peer is given up after this long without any progress. */
     PEER_ANSWER_TIMEOUT_MS = 5000,
@@ -119,8 +120,8 @@ static int refuse_start_for(enum err err, const char *sentence)
 
 /* ---- signals and shutdown */
 
-/* Makes the node refuse new requests, and gives it the time that is left to finish the pending
- * ones. */
+/* Makes the node refuse new requests.  Pending requests may still finish until STOP_GRACE_MS before
+ * the shutdown deadline. */
 static void stop_serving(struct process *process)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -141,9 +142,9 @@ static void on_handed_over(struct op *op)
 }
 
 /* Starts a leadership transfer, as the first step of a leader's shutdown.  The node keeps serving
- * meanwhile, so that clients find a new leader when this node begins to reject them.  If the
- * transfer takes longer than an election timeout, the node stops serving anyway, and the transfer
- * continues. */
+ * during the transfer, so that a new leader already exists when this node begins to reject clients.
+ * If the transfer takes longer than an election timeout, the node stops serving anyway, and the
+ * transfer continues. */
 static void hand_over(struct process *process, uint64_t timeout_ms)
 {
     static const struct member_change to_any = { .type = MEMBER_LEAD };
@@ -343,8 +344,9 @@ static int check_protections(struct process *process)
     return refuse_start(why);
 }
 
-/* If --raft-addr differs from the address in the data directory, stores the new address.  Refuses
- * the change without --join or --discover, because the address may just be mistyped. */
+/* If --raft-addr differs from the address in the data directory, stores the new address.  The new
+ * address may just be a typing error, so the change is refused unless --join or --discover is given
+ * too. */
 static int update_raft_address(struct process *process)
 {
     struct log_store *log = process->log;
@@ -424,12 +426,13 @@ static int open_transport(struct process *process)
     char message[HTTP_MESSAGE_MAX];
     enum err err = transport_new(process->loop.base, &config, identity->raft_addr,
                                  &process->transport, message);
-    /* An earlier check managed to bind this address, so a failure now is probably temporary. */
+    /* server_check_addresses could bind this address earlier in the startup, so a failure now is
+     * probably temporary. */
     return err == OK ? EXIT_STATUS_OK : postpone_start(message);
 }
 
-/* Returns the process for the `arg` of a node_host callback.  That argument points to
- * process->loop. */
+/* Returns the process that contains `arg`.  `arg` is the argument of a node_host callback, and
+ * points to `process->loop`. */
 static struct process *process_of(void *arg)
 {
     return (struct process *)(void *)((char *)arg - offsetof(struct process, loop));
@@ -456,8 +459,8 @@ static void on_removed(void *arg, const char *why)
         bool is_new = process->must_join || process->must_discover;
         bool is_starting =
             status.witness ? status.leader_silence_ms == UINT64_MAX : status.catching_up;
-        /* If an existing member is still starting when it learns of its removal, then it was
-         * removed while it was down. */
+        /* This node was removed while it was down if it was already a member before this start, and
+         * learns of its removal before it has finished starting. */
         bool was_down = is_starting && !is_new;
         process->after_removal = was_down ? REMOVAL_REJOIN : REMOVAL_WAIT;
         log_warn("this node was removed from the cluster", "why=\"%s\"", why);
@@ -626,8 +629,9 @@ static int find_cluster(struct process *process)
     return status;
 }
 
-/* Refuses to create a new, empty cluster if the disk has traces of data that this node was probably
- * meant to use.  A witness skips the check, because it never stores data. */
+/* Keeps this node from creating a new, empty cluster if the disk has traces of existing data that
+ * the node was probably meant to use, for example after a mistake in --data-dir.  A witness skips
+ * the check, because it never stores data. */
 static int check_former_data(struct process *process)
 {
     const struct options *options = &process->options;
@@ -754,7 +758,8 @@ static void run(struct process *process)
         panic(EXIT_STATUS_IO, "the event loop failed");
 }
 
-/* Frees the modules.  A start may have failed half-way, so any of them may be missing. */
+/* Frees all components of the server.  Any of them may be missing, because the startup may have
+ * failed half-way. */
 static void close_all(struct process *process)
 {
     server_locator_free(process->locator);

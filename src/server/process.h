@@ -26,8 +26,7 @@
 
 /* What the process does after it has shut down because its node was removed from the cluster. */
 enum after_removal {
-    /* Stay up, without serving, until a signal arrives.  After an exit, an automatic restart would
-     * rejoin the cluster and so undo the removal. */
+    /* Exit.  This is the default. */
     REMOVAL_EXIT,
     /* Stay up without serving until a signal arrives.  If the process exited, it might be restarted
      * and join the cluster again, which would undo the removal. */
@@ -79,9 +78,9 @@ struct process {
     /* The raft address in the data directory, or --raft-addr if the directory is still to be
      * created.  It is "" after `holdfast recover`. */
     char stored_raft_addr[ADDRESS_MAX + 1];
-    /* True if --raft-addr may differ from `stored_raft_addr`.  The operator must pass --join or
-     * --discover to confirm that the node has really moved, and that the new address is not a
-     * typo. */
+    /* True if the node may start with a --raft-addr that differs from `stored_raft_addr`.  That
+     * requires --join or --discover, with which the operator confirms that the node has really
+     * moved, and that the new address is not a typo. */
     bool may_move;
     /* True if the node started without a data directory, and finds its cluster with --discover. */
     bool must_discover;
@@ -111,7 +110,8 @@ struct process {
     /* The time until which the shutdown waits for the leadership transfer, or 0 if it is not
      * waiting for one. */
     uint64_t handover_deadline_ms;
-    /* How many polls of `stop_timer` in a row have found no pending work. */
+    /* During a shutdown, `stop_timer` regularly checks whether the node and the API have finished
+     * their work.  This counts the consecutive checks at which both had finished. */
     unsigned idle_checks;
     enum after_removal after_removal;
 };

@@ -1,9 +1,10 @@
 /* protections.c - keeps a restored or recovered node from serving protected data to everyone.
  *
- * --auth and the cluster key are options of a node, not part of the data, so they are easily
- * forgotten when a backup is started on another machine.  Each node therefore records in its state
- * which of these protections it requires, and backups include that record.  The first start after a
- * restore or recovery must have the same protections, or --insecure. */
+ * Client authentication (--auth) and TLS between nodes are options of a node, not part of the data.
+ * So they are easily forgotten when a backup is restored on another machine.  Each node therefore
+ * records in its state which of these two protections it requires, and backups include that record.
+ * The first start after a restore or recovery must enable the recorded protections, or pass
+ * --insecure. */
 #include <holdfast/protections.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/values.h>
@@ -29,8 +30,9 @@ bool server_check_protections(const struct options *options, const struct statem
      * is protected without the --auth flag. */
     bool state_requires_auth = statemachine_auth_enabled(sm);
     bool lacks_auth = (missing & PROTECTED_BY_AUTH) != 0 && !state_requires_auth;
-    /* Anyone who can reach a raft port without TLS can fetch the whole state.  So if the data
-     * requires authentication and its cluster used peer TLS, this node must use peer TLS too. */
+    /* Without TLS, anyone who can reach the raft port can fetch the whole state.  So this node must
+     * use peer TLS if the data requires authentication and comes from a cluster that used peer
+     * TLS. */
     bool lacks_peer_tls =
         (had_auth_flag || state_requires_auth) && (missing & PROTECTED_BY_PEER_TLS) != 0;
     if (options->insecure || !(lacks_auth || lacks_peer_tls))

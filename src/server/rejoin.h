@@ -4,9 +4,10 @@
 
 struct process;
 
-/* Call this after a removed node has been closed.  Depending on process->after_removal, it
- * either restarts the process as a new member, or blocks until SIGTERM or SIGINT.  Returns the
- * exit status, unless the restart succeeds. */
+/* Call this after the node has been removed from its cluster and has been closed.  Depending on
+ * process->after_removal, this function either restarts the process as a new member, or blocks
+ * until SIGTERM or SIGINT.  Returns the exit status.  It does not return if the restart
+ * succeeds. */
 int server_after_removal(const struct process *process);
 
 #endif

@@ -53,11 +53,14 @@ static void list_others(const struct process *process, char out[PEER_LIST_MAX])
         text_append(out, PEER_LIST_MAX, ",", given->at[i]);
 }
 
-/* Returns the shell command "BEFORE && holdfast server FLAGS --ENTRY=ADDRESSES", which the caller
- * frees.  FLAGS are this node's flags without those for creating or joining a cluster.  `entry` is
- * "join" or "peers".  `replace`, unless NULL, is the value for --replace.
+/* Returns a shell command that starts this node, in the form
  *
- * `before` is a command that prepares the data directory, or NULL.  This function frees it. */
+ *   <before> && holdfast server <flags> --<entry>=<addresses>
+ *
+ * The caller frees the result.  `before` is a command that prepares the data directory, or NULL.
+ * This function frees `before`.  The flags are this node's own, except those for creating or
+ * joining a cluster.  `entry` is "join" or "peers".  `replace`, unless NULL, is the value for
+ * --replace. */
 static char *start_command(const struct process *process, char *before, const char *entry,
                            const char *addresses, const char *replace)
 {
@@ -147,9 +150,10 @@ void server_advise_on_first_start(const struct process *process, const char *fir
     bool is_first = strcmp(first, process->options.raft_addr) == 0;
     snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
              process->config.identity.cluster);
-    /* If this node has data from a backup, the command needs an extra step: the first node recovers
-     * the data into a cluster of one, and any other node moves the data aside.  An empty directory
-     * needs no such step, because the next start recreates it. */
+    /* If this node has data from a backup, the suggested command begins with an extra step.  On the
+     * node at `first`, which will start the cluster alone, the step recovers the data into a
+     * cluster of one.  On any other node, it moves the data aside.  An empty directory needs no
+     * such step, because the next start recreates it. */
     if (restored)
         before = is_first ? server_tool_command(recover, process->path)
                           : server_aside_command(process->path);
@@ -183,8 +187,10 @@ void server_warn_if_alone(const struct process *process)
     free(command);
 }
 
-/* If the node runs with --rejoin, logs how to give it a new volume in Kubernetes.  The node does
- * not discard its data by itself in this case, because the data may be the only good copy. */
+/* Called when the cluster has refused this node, or a newer cluster has replaced the node's own.
+ * If the node runs with --rejoin, logs how to give it a new volume in Kubernetes.  Despite
+ * --rejoin, the node does not discard its data by itself, because that data may be the only good
+ * copy. */
 static void advise_new_volume(const struct process *process)
 {
     if (process->options.rejoin)

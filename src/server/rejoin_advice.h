@@ -16,9 +16,10 @@ char *server_rejoin_command(const struct process *process, const char *join, con
  * rejoin the cluster, and exits with EXIT_STATUS_REFUSED. */
 _Noreturn void server_refused(const struct process *process, const char *why);
 
-/* Call this when the node has stopped serving ("is fenced") because a restored or recovered copy
- * of its cluster runs at `raft_addr`.  Logs one command to join that newer cluster, and one to
- * continue with the old cluster. */
+/* Call this when the node has stopped serving ("is fenced") because it has found a newer cluster at
+ * `raft_addr`, which was restored or recovered from its own cluster's data.  Logs two commands for
+ * the operator to choose from: one joins the newer cluster, and the other continues with the old
+ * cluster. */
 void server_advise_on_fence(const struct process *process, const char *raft_addr);
 
 /* Call this when the node cannot start because its files are damaged.  Logs the commands with which
@@ -26,15 +27,15 @@ void server_advise_on_fence(const struct process *process, const char *raft_addr
  * data. */
 void server_advise_on_damage(const struct process *process);
 
-/* Call this when a node with --peers has no data directory, but seems to have had one.  Logs a
- * command that makes the node join those peers as a replacement for the member that it used to
- * be. */
+/* Call this when a node that was started with --peers has no data directory, but seems to have had
+ * one before.  Logs a command with which the operator can make the node join those peers again,
+ * replacing its own former member. */
 void server_advise_joining(const struct process *process);
 
-/* Call this when a new cluster is waiting for initial members that have not started.  Logs the
- * command that the operator can run on this node to go on without them.  With that command, the
- * node at the address `first` starts a cluster alone, and every other node joins it.  `restored` is
- * true if this node has data from a backup. */
+/* Call this when a new cluster is waiting for initial members that have not started.  Logs a
+ * command that the operator can run on this node to proceed without those members.  If this node's
+ * address is `first`, the command starts a cluster of this node alone.  Otherwise it joins the node
+ * at `first`.  `restored` is true if this node has data from a backup. */
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored);
 
 /* Logs a warning if --peers or --join names other nodes, but this node has already created a

@@ -23,7 +23,8 @@
 
 enum {
     WATCHDOG_CHECK_MS = 200,
-    /* The limit applies separately to each of the two ports, --http-listen and --http-plain. */
+    /* The maximum number of connections.  It applies separately to --http-listen and
+     * --http-plain. */
     CONNECTIONS_MAX = 16,
     /* At the connection limit, the server may close connections that have been idle this long, so
      * that idle clients cannot lock out health probes.  A real probe sends its request at once. */
@@ -73,7 +74,8 @@ static void on_request(void *arg, struct http_request *request)
 }
 
 /* Starts an HTTP server on `address`.  If that fails, logs a warning and returns NULL.  The failure
- * is not fatal here: the node reports it later, when it needs the port itself. */
+ * is not fatal, because this server only answers probes until the node runs.  The node reports the
+ * error later, when it opens the port itself. */
 static struct http_server *listen_on(struct stand_in *stand_in, const char *address,
                                      struct tls *tls, size_t body_max)
 {
@@ -129,8 +131,9 @@ struct stand_in *stand_in_start(const struct options *options, struct tls *clien
     if (base == NULL || pipe2(stand_in->stop_pipe, O_CLOEXEC) != 0)
         panic(EXIT_STATUS_IO, "cannot create the event loop that answers probes");
     stand_in->why = why;
-    /* Accept bodies as large as the node would.  With a lower limit, a valid write would be
-     * rejected as too large, and the client would not retry it on another node. */
+    /* This server only stands in for the node while the node is not running, but it must accept
+     * bodies as large as the node would.  With a lower limit, a valid write would be rejected as
+     * too large, and the client would not retry it on another node. */
     size_t body_max = REQUEST_BODY_MAX(options->request_size_max);
     stand_in->client_port = listen_on(stand_in, options->http_listen, client_tls, body_max);
     if (options->http_plain[0] != '\0')

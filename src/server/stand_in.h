@@ -12,9 +12,10 @@
 #include <holdfast/options.h>
 #include <holdfast/tls.h>
 
-/* Starts the thread that answers in place of the node.  `why` is the message for clients, such as
- * "this node has not joined a cluster yet".  Anyone who can connect sees it.  `client_tls` is NULL
- * if the client port has no TLS.  All three arguments must stay valid until stand_in_stop. */
+/* Starts a thread that answers on the client port while the process has no running node.  `why` is
+ * the reason that clients are given, such as "this node has not joined a cluster yet".  Anyone who
+ * can connect sees that text.  `client_tls` is NULL if the client port has no TLS.  All three
+ * arguments must stay valid until stand_in_stop. */
 struct stand_in *stand_in_start(const struct options *options, struct tls *client_tls,
                                 const char *why);
 /* Ends the thread, closes its ports so that the node can listen on them, and frees `stand_in`.

@@ -85,8 +85,9 @@ void systemd_watchdog(uint64_t now_ms)
     notify("WATCHDOG=1");
 }
 
-/* The waiting_* functions block SIGTERM and SIGINT, and fetch them with sigtimedwait.  We cannot
- * rely on their default action: the kernel does not apply it to process 1 of a container. */
+/* The waiting_* functions let SIGTERM and SIGINT end a blocking wait outside the event loop.  They
+ * block the two signals, and fetch them with sigtimedwait.  We cannot rely on the signals' default
+ * action to end the process, because the kernel does not apply it to process 1 of a container. */
 
 static sigset_t stop_signals(void)
 {

@@ -22,9 +22,9 @@ void systemd_stopping(uint64_t within_ms);
  * several times a second, from any thread. */
 void systemd_watchdog(uint64_t now_ms);
 
-/* Call this before a blocking wait loop, outside the event loop, that polls waiting_is_stopped.
- * Blocks SIGTERM and SIGINT until waiting_end, so that waiting_is_stopped can detect them.  Also
- * ignores SIGHUP. */
+/* Call this before a loop that polls waiting_is_stopped while the event loop is not running.  The
+ * function blocks SIGTERM and SIGINT until waiting_end, so that waiting_is_stopped can detect them.
+ * It also makes the process ignore SIGHUP. */
 void waiting_begin(void);
 /* Feeds systemd's watchdog, and sleeps for up to a second.  Returns true if SIGTERM or SIGINT has
  * arrived. */

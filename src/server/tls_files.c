@@ -63,8 +63,8 @@ static bool check_tokens(const struct options *options, char *why)
                   options->http_addr, options->id, host, options->id, options->id);
 }
 
-/* Checks that the peer certificate names the host in --raft-addr.  Otherwise the other nodes would
- * refuse this node's connections. */
+/* Checks that this node's own certificate for peer connections names the host in --raft-addr.  If
+ * it did not, the other nodes would refuse this node's connections. */
 static bool check_own_name(const struct process *process, char *why)
 {
     const struct options *options = &process->options;
@@ -77,8 +77,8 @@ static bool check_own_name(const struct process *process, char *why)
                   options->peer_cert, host, options->id, host);
 }
 
-/* Writes to `why` that the raft port is unprotected, with advice that fits the options.  Always
- * returns false. */
+/* Writes an error message to `why`.  The message says that the raft port is unprotected, and gives
+ * advice that depends on `options`.  Always returns false. */
 static bool refuse_exposed(const struct options *options, char *why)
 {
     char host[256];
@@ -143,7 +143,7 @@ bool server_open_tls(struct process *process, char *why)
 
 /* Reloads the files of `tls` if they have changed, or unconditionally if `now` is set.  Returns
  * true if they were reloaded.  Logs the outcome, and also records it in `out` unless `out` is NULL.
- * `option` is the name of the command-line flag to mention there. */
+ * `option` is the command-line flag by which the log message and `out` refer to these files. */
 static bool reload(struct tls *tls, const char *option, bool now, struct reloaded *out)
 {
     char why[WHY_MAX], text[WHY_MAX + 64];

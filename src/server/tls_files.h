@@ -23,11 +23,13 @@ struct tls_watch {
 };
 
 /* Reads the certificates and keys into process->client_tls and process->peer_tls.  Returns false
- * with a message in `why` (WHY_MAX bytes) if a file is unusable.  Without --insecure it also
- * fails if the raft port or the clients' tokens would be exposed to the network. */
+ * with a message in `why` (WHY_MAX bytes) if a file is unusable.  Unless --insecure is set, it also
+ * fails if other machines could reach the raft port without TLS, or if clients would send their
+ * tokens over the network in plain text. */
 bool server_open_tls(struct process *process, char *why);
 
-/* Starts a timer that reloads changed files, and warns of certificates that expire soon. */
+/* Starts a timer that reloads the certificate and key files when they change, and warns of
+ * certificates that expire soon. */
 void server_watch_tls(struct process *process);
 
 /* Reloads the certificates and keys whose files have changed, or all of them if `now` is set.

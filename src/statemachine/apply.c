@@ -35,10 +35,12 @@
 #include <holdfast/statemachine_import.h>
 #include <holdfast/statemachine_reads.h>
 
-/* Subtracts a command's overhead from the time budget `*work`.  A command may take several calls to
- * run.  Its operations are decoded in every call, and their permissions are checked in the first
- * call only.  Call this function after running the operations, or the overhead could use up a small
- * budget before any progress is made. */
+/* Subtracts the cost of decoding a command and checking its permissions from the time budget
+ * `*work`.  A command may be applied in several parts.  It is decoded for every part, but its
+ * permissions are checked only for the first.
+ *
+ * Call this function after running the operations.  If it were called before, it could use up a
+ * small budget, and the command would make no progress. */
 static void spend_on_steps(const struct command *command, bool is_first_call, uint64_t *work)
 {
     enum { WORK_DECODE_STEP = 2 };
@@ -62,8 +64,8 @@ bool statemachine_is_applying(const struct statemachine *sm)
 static bool admit(struct statemachine *sm, const struct record *entry,
                   const struct command *command, struct command_result *result)
 {
-    /* The token is checked first, so that a revoked token cannot fetch a stored result by
-     * retrying. */
+    /* Check the token before the idempotency key.  Otherwise a client whose token was revoked could
+     * retry a write, and get the stored result of the first attempt. */
     if (!statemachine_admits(sm, command))
         result->err = ERR_UNAUTHENTICATED;
     else if (idempotency_is_given(&command->idempotency) &&

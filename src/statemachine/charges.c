@@ -1,23 +1,24 @@
-/* charges.c - refuses the writes that would exceed the charge limit or the quota
+/* charges.c - refuses the writes that would exceed one of the two limits on space
  * (docs/internals/SPACE.md).
  *
- * A write's *charge* is the most bytes that it can add to the state's file.  The state keeps a
- * running total of all charges.  The *charge limit* is the highest total for which a majority has
- * promised disk space.  The quota limits the size of the live keys and values.  All these numbers
- * are replicated, so every node refuses the same writes.
+ * The first limit is the quota, which caps the size of the current keys and values.  The second is
+ * the charge limit.  A write's "charge" is the most bytes that it can add to the state's file, and
+ * the state keeps a running total of all charges.  The charge limit is the highest total for which
+ * a majority of the members has promised disk space.  All these numbers are replicated, so every
+ * node refuses the same writes.
  *
- * A program (a list of operations on keys) is checked at each put, and is rolled back if the put
- * does not fit.  Other commands cannot be rolled back, so they are checked before they begin.
+ * A transaction is checked at each put, and is rolled back if the put does not fit.  Other commands
+ * cannot be rolled back, so they are checked before they begin.
  *
- * A delete has no charge, because the charge of the put that created the key includes it.  But
- * emptying a full store needs two kinds of small write:
+ * A delete has no charge, because the put that created the key was also charged for its deletion.
+ * But emptying a full store needs two kinds of small write:
  *
- *   - the stored result of a delete that has an idempotency key;
- *   - a *claim*, which is a key that marks a queue's job as taken until the worker deletes it.
+ *   - storing the result of a delete that has an idempotency key;
+ *   - creating the key that marks a job in a queue as taken by a worker (a "claim").
  *
- * These writes may exceed the limits by an *overdraft*.  An overdraft never exceeds the space that
- * the members keep in reserve, because a member whose file is really full could not apply any
- * delete. */
+ * These writes may exceed the limits by a margin, called the overdraft.  The overdraft is never
+ * larger than the space that the members keep in reserve, because a member whose file is really
+ * full could not apply any delete. */
 #include "charges.h"
 #include "idempotency.h"
 #include "mvcc/mvcc.h"
@@ -37,28 +38,30 @@
 #include <holdfast/state_store.h>
 
 enum {
-    /* The result of a request with an idempotency key is stored for retries.  Storing it may exceed
-     * the charge limit, which caps the growth of the state, by this much.  The space comes out of
-     * the pages that every member reserves (STATE_RESERVE_PAGES). */
+    /* The result of a request with an idempotency key is stored for retries.  To store it, the
+     * state may grow by this many bytes beyond the charge limit (the cluster's limit on disk
+     * space).  The space comes out of the pages that every member reserves
+     * (STATE_RESERVE_PAGES). */
     RESULT_OVERDRAFT_BYTES = 512 * 1024,
-    /* If the command changes keys, its stored result may exceed the charge limit (the cluster's
-     * limit on disk space) by this many bytes.  The allowance is larger than
-     * RESULT_OVERDRAFT_BYTES, so that requests that change nothing cannot use up the space that
-     * deletes need. */
+    /* Like RESULT_OVERDRAFT_BYTES, but for a command that changes keys: storing its result for
+     * retries may exceed the cluster's limit on disk space by this much.  This allowance is the
+     * larger of the two, so that requests that change nothing cannot use up the space that deletes
+     * need. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
-    /* So that deletes can store their results, each member also reserves the space of one result
-     * per live key, up to this total.  That is enough for tens of thousands of results that clients
-     * never acknowledge. */
+    /* A delete with an idempotency key must store its result for retries, even on a full disk.  So
+     * each member reserves the space of one result per live key, up to this total.  That is enough
+     * for tens of thousands of results, in case clients never confirm that they have received
+     * them. */
     RESULT_RESERVE_BYTES_MAX = 6 * 1024 * 1024,
-    /* When a KV_POP claims a job from a queue, the new key may exceed the quota by this much.  It
-     * may exceed the charge limit by this much plus the overdraft that is allowed for a delete's
-     * result. */
+    /* A worker that takes a job from a queue (KV_POP) may create a key that marks the job as taken.
+     * This must work in a full store, so that key may exceed the quota by this many bytes.  It may
+     * exceed the cluster's limit on disk space by this many bytes plus delete_overdraft(). */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
-    /* The limit on disk space (the charge limit) can fall far below what is already used, for
-     * example when the majority comes to depend on a member whose disk is full.  The result for an
-     * idempotency key is stored even then, as long as all stored results together stay below this
-     * size. */
+    /* A write with an idempotency key has its result stored for retries.  While all stored results
+     * together are within this size, a result is stored regardless of the cluster's limit on disk
+     * space (the charge limit).  This matters because the limit can fall far below the space
+     * already used, for example when a member with a full disk becomes necessary for a majority. */
     RESULTS_ALWAYS_STORED_BYTES = 256 * 1024,
 };
 
@@ -90,9 +93,8 @@ static uint64_t rows_charge(const struct command *command)
 }
 
 /* Returns an estimate of how much the command adds to the state.  Assumes that each put creates a
- * new key, and that all branches of a transaction run.  A KV_POP may create a key that marks a
- * queue item as taken.  That key is not counted, because it is allowed to exceed the space
- * limits. */
+ * new key, and that all branches of a transaction run.  It does not count the key with which a
+ * KV_POP marks a queue item as taken, because that key may exceed the space limits anyway. */
 static struct growth growth_of(const struct command *command)
 {
     struct growth all = { .charge = rows_charge(command) };
@@ -116,8 +118,9 @@ static struct growth growth_of(const struct command *command)
     return all;
 }
 
-/* Returns true if some branch of a transaction deletes keys and puts none.  In the list of
- * operations, a KV_GUARD or a KV_SKIP begins a new branch. */
+/* Returns true if some branch of a transaction deletes keys and puts none.  The branches are stored
+ * in one flat list of operations.  A new branch begins after each conditional jump (KV_GUARD) or
+ * unconditional jump (KV_SKIP). */
 static bool has_branch_that_only_deletes(const struct command *command)
 {
     bool deletes = false, puts = false;
@@ -137,11 +140,12 @@ static bool has_branch_that_only_deletes(const struct command *command)
     return deletes && !puts;
 }
 
-/* A command's charge is the disk space that is counted for it.  When the cluster is full, the
- * leader refuses every command whose expected charge is above 0.  So this function returns 0 for
- * two kinds of command that must still get through: a retry that only returns a stored result, and
- * a transaction with a branch that only deletes, such as "delete the key if it exists, else create
- * it". */
+/* Returns the command's expected charge, which is the disk space that is counted for it.  When the
+ * cluster is full, the leader refuses every command whose expected charge is above 0.  So this
+ * function returns 0 for two kinds of command that must still get through:
+ *   - a retry that only returns a stored result;
+ *   - a transaction with a branch that only deletes, such as "delete the key if it exists,
+ *     else create it". */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command)
 {
     if (idempotency_has_result(sm, command) || has_branch_that_only_deletes(command))
@@ -151,8 +155,8 @@ uint64_t statemachine_expected_charge(const struct statemachine *sm, const struc
 
 /* ---- overdrafts: by how much small writes may exceed the limits */
 
-/* Returns the largest size of a stored result for `ops` operations that return `value_bytes` of
- * values. */
+/* Returns an upper bound on the size of the result that is stored under a write's idempotency key.
+ * The write has `ops` operations, which together return `value_bytes` bytes of values. */
 static size_t result_size_max(uint32_t ops, size_t value_bytes)
 {
     return (1 + (size_t)ops) * RESULT_HEAD_BYTES + value_bytes;
@@ -163,16 +167,20 @@ static uint64_t result_charge(size_t size)
     return state_row_charge(TABLE_IDEMPOTENCY, IDEMPOTENCY_ROW_KEY_MAX, size);
 }
 
-/* Returns the disk space that each member reserves so that `keys` keys can be deleted one by one.
- * Each delete with an idempotency key needs space to store its result. */
+/* Returns the disk space that each member reserves so that clients can delete `keys` keys one by
+ * one.  Even a delete needs space if its request has an idempotency key, because its result is then
+ * stored for retries. */
 static uint64_t result_reserve(uint64_t keys)
 {
     return min_u64(keys * result_charge(result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
 }
 
-/* Returns by how many bytes a command that changes keys may exceed the limit on disk space
- * (`charge_limit`) in order to store its result for retries.  The allowance is based on the number
- * of keys before the log entry, so it does not shrink while the entry deletes keys. */
+/* Deletes must work even at the limit on disk space (`charge_limit`), but a command with an
+ * idempotency key needs space to store its result.  Returns by how many bytes a command that
+ * changes keys may exceed the limit for that purpose.
+ *
+ * The allowance depends on the number of keys before the current log entry, so it does not shrink
+ * while the entry deletes keys. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
     return DELETE_OVERDRAFT_BYTES + result_reserve(sm->applied_keys);
@@ -185,15 +193,15 @@ static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uin
     uint64_t total = sm->mvcc.charged + charge;
     if (charge == 0 || excess(total, sm->charge_limit) <= overdraft)
         return OK;
-    /* Record how many bytes the entry has needed up to this point.  The leader will try to raise
-     * the limit by that much. */
+    /* Record how many bytes of disk space the log entry has needed so far.  The leader will try to
+     * raise `charge_limit`, the limit on the bytes written, by that much. */
     sm->needed_bytes = total - sm->applied_charged;
     return ERR_NO_SPACE;
 }
 
-/* Returns true if a put would take the data more than `overdraft` bytes beyond the quota.  Two
- * kinds of put are allowed even then: a put that does not grow the data, and a put whose log entry
- * has already deleted as much as the put adds. */
+/* Returns true if a put must be refused because it would take the data more than `overdraft` bytes
+ * beyond the quota.  A put is never refused if it does not grow the data, or if earlier operations
+ * of the same log entry have deleted as much as it adds. */
 static bool exceeds_quota(const struct statemachine *sm, struct growth growth, uint64_t overdraft)
 {
     uint64_t data = sm->mvcc.data_bytes + (uint64_t)growth.data_bytes;
@@ -216,8 +224,8 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth)
 }
 
 /* Returns ERR_IDEMPOTENCY_FULL if the entry has an idempotency key, and there is no space to store
- * its result of `size` bytes.  The client libraries then resend the command without the idempotency
- * key.  So a delete still works when stored results have used up the space. */
+ * its result of `size` bytes.  On that error, the client libraries resend the command without the
+ * key, so that no result has to be stored.  A delete therefore still works in a full store. */
 static enum err check_result(struct statemachine *sm, size_t size, uint64_t overdraft)
 {
     if (sm->idempotency.key.size == 0 ||
@@ -227,10 +235,12 @@ static enum err check_result(struct statemachine *sm, size_t size, uint64_t over
     return check_charge_limit(sm, charge, overdraft) == OK ? OK : ERR_IDEMPOTENCY_FULL;
 }
 
-/* This check runs before the command, and assumes that the command will change keys.  The stored
- * result of such a command may exceed the space limit by a larger margin (overdraft).  If the
- * command changes nothing after all, charges_end checks again with the smaller margin.  Checking
- * only afterwards could force a node to roll back the delete of a million keys. */
+/* Checks, before a command runs, that there is space to store its result under its idempotency key.
+ * Checking only afterwards could force a node to roll back the delete of a million keys.
+ *
+ * The check assumes that the command will change keys.  The result of such a command may exceed the
+ * limit on disk space by an extra margin (delete_overdraft).  If the command changes nothing after
+ * all, charges_end checks again with a smaller margin. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes)
 {
     return check_result(sm, result_size_max(ops, value_bytes), delete_overdraft(sm));

@@ -1,7 +1,7 @@
 /* configuration.c - keeps the Raft configuration as of the applied index, and the removed members.
  *
- * They are stored in TABLE_META, so that snapshots include them.  The five rows are text, so that
- * operators can read them:
+ * Both are stored in TABLE_META, so that snapshots include them.  This file owns five rows there.
+ * The rows are text, so that operators can read them:
  *
  *     configuration           42 simple
  *                             0123456789abcdef voter,incarnation=5a0c6f1e2b3d4f59 localhost:9001
@@ -11,11 +11,13 @@
  *     removed                 76543210fedcba98 ...
  *     timeline                3f9d0c27a41be586
  *
- * A configuration begins with the index of its log entry and its kind: "simple", "joint", or
- * "bootstrapping" if it comes from no entry.  One line for each member follows.
+ * A configuration begins with the index of its log entry and its kind: "simple" or "joint", or
+ * "bootstrapping" if no log entry holds it.  One line for each member follows.
  *
- * The timeline identifies the cluster's sequence of revisions (statemachine_timeline).  A restore
- * keeps the timeline and the cluster version, and removes the other rows. */
+ * The timeline is a number that changes if the cluster is rebuilt from an empty store, and so
+ * issues the same revision numbers again (statemachine_timeline).
+ *
+ * A restore keeps the timeline and the cluster version, and removes the other rows. */
 #include "configuration.h"
 
 #include "members.h"
@@ -93,8 +95,9 @@ static struct slice put_row(struct statemachine *sm, const char *row, raft_index
     return slice_of(text, (size_t)size);
 }
 
-/* Updates the checksum of the configuration, which is part of the digest that nodes compare.  The
- * checksum is 0 if the configuration came from the node's own startup and not from a log entry. */
+/* Updates the checksum of the cluster configuration.  That checksum is part of the digest by which
+ * nodes compare their states.  It is 0 if the configuration did not come from a log entry, but was
+ * set up locally when this node started. */
 static void update_checksum(struct statemachine *sm, struct slice row)
 {
     uint16_t version = sm->configuration.members.version;
@@ -117,10 +120,11 @@ static void put_removed(struct statemachine *sm)
     tables_put_text(&sm->mvcc.tables, ROW_REMOVED, slice_of(text, (size_t)size));
 }
 
-/* Sets the timeline, a number that distinguishes this cluster's revisions from those of a rebuilt
- * cluster.  It is a checksum of the first configuration entry.  That entry contains the random ids
- * of the members' data directories, so it differs even between clusters with the same addresses and
- * cluster id.  The lowest bit is set because 0 means "no timeline yet". */
+/* Sets the *timeline*, a number that distinguishes this cluster's revisions from those of a rebuilt
+ * cluster.  The timeline is a checksum of the log's first configuration entry.  That entry contains
+ * the random ids of the members' data directories, so the checksum differs even between clusters
+ * with the same addresses and cluster id.  The lowest bit is set because 0 means "no timeline
+ * yet". */
 static void begin_timeline(struct statemachine *sm, struct slice first_entry)
 {
     sm->timeline = checksum(0, first_entry) | 1;
@@ -213,8 +217,8 @@ static bool parse_configuration(struct slice text, uint16_t version, raft_index 
 static bool parse_removed(struct statemachine *sm, struct slice text)
 {
     const char *at = text.data;
-    /* A space follows each id except the last.  Add 1 for that missing space, so that every id
-     * counts as ID_FIELD_SIZE bytes. */
+    /* The text is a list of ids, with a space after each id except the last.  Add 1 for that
+     * missing space, so that every id counts as ID_FIELD_SIZE bytes. */
     size_t size = text.size + 1;
     if (size % ID_FIELD_SIZE != 0 || size / ID_FIELD_SIZE > REMOVED_MAX)
         return false;
@@ -243,7 +247,8 @@ enum err configuration_load(struct statemachine *sm)
     struct slice text;
     uint16_t version;
     enum err err = load_version(sm, &version);
-    /* A restored state has no configuration row, but must keep its cluster version. */
+    /* Set the cluster version before reading the configuration row.  A state that was restored from
+     * a backup lacks that row, but must keep its cluster version. */
     sm->configuration.members.version = version;
     if (err == OK)
         err = tables_get_id(&sm->mvcc.tables, ROW_TIMELINE, &sm->timeline);

@@ -6,13 +6,14 @@
  * or its client acknowledges it.  A result is never evicted to make room.  New commands are refused
  * instead.
  *
- * Windows are measured by a replicated clock, which advances only by the difference between time
- * stamps of the same term.  So results do not expire early if a new leader's wall clock is an hour
- * ahead.
+ * Windows are measured by a replicated clock.  The clock advances by the difference between the
+ * time stamps of log entries, but only between entries of the same term.  So results do not expire
+ * early if a new leader's wall clock is an hour ahead.
  *
- * The state may be flushed while an entry is partly applied.  Rolling that entry back would restore
- * the keys, but not the rows of this table.  So idempotency_find changes no row, and
- * idempotency_applied makes all changes once the entry is complete. */
+ * The state may be flushed to disk while an entry is only partly applied.  After a crash, the node
+ * rolls that entry back.  The rollback restores the keys, but not the rows of TABLE_IDEMPOTENCY.
+ * So these rows change only once the entry is complete, in idempotency_applied, and never in
+ * idempotency_find. */
 #include "idempotency.h"
 #include "mvcc/tables.h"
 #include "mvcc/work.h"
@@ -74,7 +75,8 @@ static int compare_ends(const struct saved_result *a, const struct saved_result 
     return compare_keys(a, b);
 }
 
-/* These attributes replace RB_GENERATE_STATIC, which does not compile with libbsd on Linux. */
+/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so we pass the attributes for static
+ * functions to RB_GENERATE_INTERNAL ourselves. */
 #define OWN static __attribute__((unused))
 RB_GENERATE_INTERNAL(results_by_key, saved_result, by_key, compare_keys, OWN)
 RB_GENERATE_INTERNAL(results_by_end, saved_result, by_end, compare_ends, OWN)
@@ -97,9 +99,9 @@ static struct slice clock_row(const struct saved_results *all,
     return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
-/* Advances the stored clock by which idempotency results expire to `now_ms`.  Within a term, it
- * does so at most once a second.  When the leader changes, the time since the last update is not
- * counted, but that only keeps results a little longer. */
+/* Stored results expire by a replicated clock.  This function sets that clock to `now_ms`, but
+ * within one Raft term at most once a second.  When the leader changes, the clock loses the time
+ * since its last update.  That is harmless, because results are then only kept a little longer. */
 static void tick(struct statemachine *sm, const struct record *entry, uint64_t now_ms)
 {
     struct saved_results *all = sm->saved_results;
@@ -174,9 +176,9 @@ static void store(struct statemachine *sm, struct saved_result *saved_result)
     keep(sm->saved_results, saved_result);
 }
 
-/* Deletes the stored result of a write with an idempotency key.  Clients acknowledge most results
- * before the next flush, so the row is usually just removed from the write buffer and never reaches
- * the disk. */
+/* Deletes the stored result of a write with an idempotency key.  Clients usually report that they
+ * no longer need a result before the next flush.  The row is then just removed from the write
+ * buffer, and never reaches the disk. */
 static void drop(struct statemachine *sm, struct saved_result *saved_result)
 {
     tables_replace(&sm->mvcc.tables, TABLE_IDEMPOTENCY, key_of(saved_result),
@@ -186,10 +188,12 @@ static void drop(struct statemachine *sm, struct saved_result *saved_result)
 
 /* ---- before a command */
 
-/* Returns true if `entry` was proposed as an ordinary write, but `stored_result` is too large for
- * one.  A retry may be small and still fetch a stored result of megabytes.  That is as expensive as
- * the original request, so the leader must propose the retry again through its queue for expensive
- * writes. */
+/* Returns true if `entry` was proposed as an ordinary (cheap) write, but `stored_result` is too
+ * large for an ordinary write.
+ *
+ * `entry` retries an earlier write, and `stored_result` is that write's result.  A retry may be
+ * small and still return a result of megabytes.  That is as expensive as the original request, so
+ * the leader must propose the retry again through its queue for expensive writes. */
 static bool is_too_large_for(const struct record *entry, const struct command *command,
                              struct slice stored_result)
 {

@@ -14,9 +14,9 @@ struct statemachine;
 
 MUST_CHECK enum err idempotency_load(struct statemachine *sm);
 void idempotency_fini(struct statemachine *sm);
-/* Call before applying a command that carries an idempotency key, or that acknowledges the result
- * of an earlier command.  Returns true if the command must not run.  `result` then holds the stored
- * result of the command's first attempt, or an error. */
+/* Call before applying a command that carries an idempotency key, or that lists earlier idempotency
+ * keys as no longer needed.  Returns true if the command must not run.  `result` then holds the
+ * stored result of the command's first attempt, or an error. */
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
 bool idempotency_has_result(const struct statemachine *sm, const struct command *command);
@@ -25,9 +25,11 @@ uint64_t idempotency_stored_bytes(const struct statemachine *sm);
 /* Returns true if a command that ends with `err` has its result stored for retries.  Returns false
  * for refusals such as ERR_NO_SPACE, after which a retry must be able to run the command. */
 bool idempotency_stores(enum err err);
-/* Must be called after each applied entry.  If the command has an idempotency key, stores its
- * result for retries.  Also drops the stored results whose receipt the client acknowledges in this
- * command, and some expired results. */
+/* Must be called after each applied entry.  If the entry's command has an idempotency key, stores
+ * the command's result for retries.
+ *
+ * A command can also confirm that the client has received earlier results.  This function drops
+ * those stored results, and also some results that have expired. */
 void idempotency_applied(struct statemachine *sm, const struct record *entry,
                          const struct command_result *result, uint64_t *work);
 /* Drops the stored results of all writes after `revision`, because a restore has undone those

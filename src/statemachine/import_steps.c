@@ -3,15 +3,17 @@
  * The copy must keep etcd's revision numbers, which an ordinary write cannot choose.  So the tool
  * sends COMMAND_IMPORT entries, called steps.  A typical import is
  *
- *     IMPORT_BEGIN        lock out clients
- *     IMPORT_LOAD ...     insert etcd's keys at their old revisions, without their history
- *     IMPORT_APPEND ...   replay etcd's newer changes as ordinary revisions
- *     IMPORT_SET_LEASES   give the leases their times to live
- *     IMPORT_FINISH       admit clients
+ *   IMPORT_BEGIN        lock out clients
+ *   IMPORT_LOAD ...     insert etcd's keys at their old revisions, without their history
+ *   IMPORT_APPEND ...   replay etcd's newer changes as ordinary revisions
+ *   IMPORT_SET_LEASES   give the leases their times to live
+ *   IMPORT_FINISH       admit clients
  *
- * In between, only steps with the session number of the latest IMPORT_BEGIN may change keys and
- * leases.  Each step is checked before it changes anything, and is small enough to be applied in
- * one call.  docs/internals/MVCC.md, "Imports", has more. */
+ * Each step carries a session number, which identifies the run of the tool.  Until IMPORT_FINISH,
+ * only steps with the session number of the latest IMPORT_BEGIN may change keys and leases.
+ *
+ * Each step is checked before it changes anything, and is small enough to be applied in one call.
+ * docs/internals/MVCC.md, "Imports", has more. */
 #include "import_steps.h"
 
 #include "lease/lease_store.h"
@@ -39,9 +41,9 @@
 #include <stdio.h>
 
 static const char IMPORT_ROW[] = "import";
-/* An import may insert a key into an old revision.  That change needs a sub-revision
- * (kv_position.sub) that no other change in the revision has.  So the import's sub-revisions start
- * at this value, far above those of ordinary changes. */
+/* The changes within one revision are numbered by kv_position.sub.  An import may add a change to
+ * an old revision, and must then use a number that no other change in that revision has.  So the
+ * import numbers its changes from this value, far above the numbers of ordinary changes. */
 #define FIRST_SUB (UINT64_C(1) << 31)
 enum { ROW_MAX = 128 };
 
@@ -96,8 +98,8 @@ static uint64_t digest_of(struct slice key, const struct index_row *row)
     return import_digest(&item, row->value_checksum);
 }
 
-/* Updates the import's checksum and the key's lease after `key` has changed from `before` to
- * `after`. A NULL row means that the key is absent. */
+/* Updates the import's checksum and the key's lease after `key` has changed.  `before` and `after`
+ * are the key's old and new metadata, or NULL if the key did not exist or was deleted. */
 static void note_change(struct statemachine *sm, struct slice key, const struct index_row *before,
                         const struct index_row *after)
 {
@@ -137,9 +139,9 @@ static enum err load_change(struct statemachine *sm, const struct kv_item *chang
 }
 
 /* Replays one of etcd's changes as an ordinary put or delete.  The key's revision and version are
- * not set explicitly: as long as the copied data has matched etcd's so far, they come out the same
- * as in etcd.  If they do not, the import tool notices, because its own checksum then differs from
- * sm->import.digest. */
+ * not copied from etcd.  They come out the same by themselves, as long as the imported data has
+ * matched etcd's so far.  The import tool detects any mismatch by comparing its own checksum with
+ * `sm->import.digest`. */
 static enum err append_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -205,9 +207,10 @@ static enum err append(struct statemachine *sm, struct slice changes, uint64_t t
         if (more && next.revision == change.revision)
             continue;
         mvcc_commit(&sm->mvcc);
-        /* One of etcd's revisions may only delete keys that were never imported.  It then changes
-         * nothing here, so our revision number has not advanced.  Jump to etcd's number, which also
-         * marks the import as not exact. */
+        /* A revision of etcd may consist only of deletes of keys that were never imported.  Such a
+         * revision changes nothing in this store, so the store's revision has not advanced.  Jump
+         * to etcd's revision number.  The jump also clears `import.is_exact`, which says that the
+         * keys are known to equal etcd's. */
         if (sm->mvcc.revision != change.revision)
             compact_all(sm, change.revision, time_ms);
     }
@@ -243,8 +246,9 @@ static enum err check(const struct statemachine *sm, const struct import_step *s
     if ((adds || action == IMPORT_FINISH) &&
         statemachine_count_leases(sm, &(uint64_t){ 0 }) > LEASES_MAX)
         return ERR_TOO_LARGE;
-    /* Fail if this step could run out of sub-revisions.  Each imported key may use two: one to
-     * delete its old version, and one for the new version. */
+    /* Each change within a revision has its own number, the sub-revision.  Fail if this import step
+     * could run out of those numbers.  Each imported key may use two: one to delete its old
+     * version, and one to store the new version. */
     enum { SUBS_PER_STEP_MAX = 2 * IMPORT_ITEMS_MAX };
     return sm->import.subs_used + SUBS_PER_STEP_MAX >= FIRST_SUB ? ERR_TOO_LARGE : OK;
 }

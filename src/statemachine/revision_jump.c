@@ -2,13 +2,13 @@
  *
  * The old cluster may have kept running after its state was saved.  Clients then still hold its
  * later revisions in watches, caches and fencing tokens, and the new cluster must not issue those
- * revisions again.  The saved state does not say how far the old cluster got, but the current time
- * gives an upper bound.
+ * revisions again.  But the saved state does not say how far the old cluster got.
  *
- * So the new cluster's revision jumps to the value of a *revision clock*, which has advanced by
- * 100,000 a second since 2026.  No cluster writes that fast.  Each restore therefore lands above
- * all revisions issued before, whichever backup it uses.  Adding a fixed number such as 10^9 would
- * not work: restoring the same backup twice would give the same revision twice.
+ * So the new cluster derives its revision from the current time.  It jumps to the value of the
+ * *revision clock*, which counts 100,000 for each second since 2026.  No cluster writes that fast,
+ * so the result is above all revisions issued before, whichever backup is restored.  Adding a fixed
+ * number such as 10^9 to the saved revision would not work: restoring the same backup twice would
+ * give the same revision twice.
  *
  * The time comes from a log entry, so all nodes compute the same revision.  After `holdfast
  * restore`, a row in TABLE_META requests the jump, which happens when the first entry is applied.
@@ -37,8 +37,8 @@ static const char AWAITED_ROW[] = "awaits_jump";
 /* ---- choosing the new revision */
 
 /* Converts a wall-clock time to a revision so high that no cluster can have reached it by that
- * time.  The time is capped to keep the multiplication from overflowing.  If the cap applies, the
- * result is above JUMP_REVISION_MAX. */
+ * time.  The time is capped so that the multiplication cannot overflow.  A capped time still gives
+ * a result above JUMP_REVISION_MAX, which jump_target rejects as too high. */
 static uint64_t revision_clock(uint64_t time_ms)
 {
     return REVISIONS_PER_MS * min_u64(excess(time_ms, EPOCH_MS), JUMP_REVISION_MAX);
@@ -46,9 +46,10 @@ static uint64_t revision_clock(uint64_t time_ms)
 
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 {
-    /* The old cluster's last revision may be ahead of revision_clock for its time, for example
-     * after an earlier restore with --min-revision.  The new revision stays ahead of revision_clock
-     * by the same amount. */
+    /* The new revision is derived from the current time, by revision_clock.  But the old cluster's
+     * last revision may already have been higher than revision_clock gave at that time, for example
+     * after an earlier restore with --min-revision.  Add that difference (`lead`) to the new
+     * revision too. */
     uint64_t then = revision_clock(jump->latest.time_ms);
     uint64_t lead = excess(jump->latest.revision, then);
     uint64_t target = revision_clock(jump->now_ms) + lead + 1;
@@ -72,11 +73,11 @@ void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms
     enum jump_fault fault;
     mvcc_jump(&sm->mvcc, jump_target(&jump, &fault), time_ms);
     tables_put_text(&sm->mvcc.tables, AWAITED_ROW, NO_ROW);
-    /* Clear the limit on how much may be written.  It was computed from the free disk space of the
-     * cluster from before the restore or recovery. */
+    /* Clear the limit on how much may be written.  The limit was computed from the free disk space
+     * of the old cluster, before the restore or recovery. */
     sm->charge_limit = CHARGE_LIMIT_UNSET;
-    /* The old cluster may have answered keepalives after this state was saved, so every lease gets
-     * its full time to live again. */
+    /* This state was restored or recovered from an older cluster, which may have renewed leases
+     * after the state was saved.  So give every lease its full time to live again. */
     leases_forget_silence(sm);
     sm->awaits_jump = false;
     sm->urgent = true;
@@ -96,8 +97,8 @@ enum err jump_load(struct statemachine *sm)
 
 /* ---- restoring */
 
-/* Turns the latest revision back into a partly applied one, so that mvcc_undo can roll back its
- * changes one by one. */
+/* Marks the latest revision as unfinished again.  mvcc_undo works only on an unfinished revision,
+ * whose changes it rolls back one by one. */
 static enum err reopen_revision(struct mvcc *mvcc)
 {
     struct change_row last;
@@ -126,7 +127,8 @@ enum err statemachine_restore(struct statemachine *sm, const struct restore_poin
         return err;
     /* The data is now rolled back to `point->revision`.  But clients have already seen the later
      * revision numbers, so those must not be reused.  Raise the revision counter to its value from
-     * before the rollback.  The later COMMAND_JUMP computes its target from that value. */
+     * before the rollback.  When the restored cluster applies its first entry, jump_apply raises
+     * the counter further from there. */
     if (point->revision < point->latest.revision) {
         idempotency_drop_after(sm, point->revision);
         mvcc_jump(mvcc, point->latest.revision, point->latest.time_ms);

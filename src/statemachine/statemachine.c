@@ -44,16 +44,20 @@ static const char *const divergence_names[] = {
     [DIVERGENCE_UNDECIDED] = "undecided ", [DIVERGENCE_CONFIRMED] = "differs "
 };
 
-/* The rows "keys" and "digest" hold the key count and the checksum of the state at the applied
- * index.  If a flush happens while an entry is partly applied, the tables also contain some of that
- * entry's changes.  The flush then adds three rows named "unfinished_...", which describe what the
- * tables really contain. */
+/* The `meta` rows "keys" and "digest" hold the key count and the checksum of the state as of the
+ * last fully applied entry.
+ *
+ * A flush may happen while the next entry is only partly applied.  The flushed tables then include
+ * some of that entry's changes, and no longer match these two rows.  So that flush also writes
+ * three rows named "unfinished_...": the number of those changes, and the actual key count and
+ * checksum. */
 static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
 /* This row is absent until a client has reported a verified backup. */
 static const char BACKUP_ROW[] = "last_backup_ms";
 static const char PUTS_ROW[] = "puts_digest";
-/* This row is absent if no node has ever required authentication or TLS between peers. */
+/* This row records whether the node requires client authentication and TLS between peers (enum
+ * recorded_protection).  It is absent if neither has ever been required. */
 static const char PROTECTIONS_ROW[] = "protections";
 
 #define AT(member) offsetof(struct statemachine, member)
@@ -86,9 +90,9 @@ static uint64_t *number_at(struct statemachine *sm, unsigned i)
     return (void *)((char *)sm + NUMBERS[i].offset);
 }
 
-/* Reads the digest in the meta row `name`, and sets *sum to the sum of row checksums that it
- * contains.  The function gets that sum by subtracting the rest of the digest, which depends on the
- * revision, the compaction revision and the number of `keys`. */
+/* Reads the state's digest from the `meta` row `name`, and sets *sum to the sum of the checksums of
+ * the state's rows.  A digest is that sum plus a hash of the revision, the compaction revision and
+ * the key count `keys`.  So the function subtracts that hash. */
 static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys, uint64_t *sum)
 {
     enum err err = tables_get_id(&sm->mvcc.tables, name, sum);
@@ -97,8 +101,8 @@ static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys
 }
 
 /* The last flush may have happened while a log entry was only partly applied.  If so, this loads
- * the counters that were saved at that point.  The next call of statemachine_apply_part rolls the
- * entry's changes back. */
+ * the number of changes that the entry had made, and the key count and checksum that include those
+ * changes.  The next call of statemachine_apply_part rolls the changes back. */
 static enum err load_unfinished(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -249,10 +253,11 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
         err = loaders[i](sm);
     sm->durable_charges = charges_now(sm);
     tables_end_read(&sm->mvcc.tables);
-    /* Recompute `meta_digest` from the loaded counters and configuration.  Keep the stored value in
-     * two cases, where recomputing would be wrong.  After a flush in the middle of an entry, the
-     * counters include only part of that entry.  After a restore from a backup, the configuration
-     * has been removed. */
+    /* Recompute the checksum `meta_digest` from the loaded counters and configuration.  In two
+     * cases the result would be wrong, so keep the stored checksum instead:
+     *   - The state was flushed in the middle of a log entry.  The counters then include part of
+     *     that entry, but the checksum must cover only complete entries.
+     *   - The state was restored from a backup, which has removed the configuration. */
     bool is_restored = sm->configuration_index == 0 && sm->applied != 0;
     if (sm->mvcc.unfinished_changes == 0 && !is_restored)
         sm->meta_digest = meta_digest_of(sm);
@@ -338,10 +343,10 @@ uint64_t statemachine_swept(const struct statemachine *sm)
     return sm->mvcc.swept;
 }
 
-/* If no changes are buffered and no flush is running, all deletions of compacted versions are on
- * disk, so `mvcc.swept` is durable.  `durable_swept` may be too low in that case: only a flush
- * updates it, and a sweep (a pass over the compacted versions) that deletes nothing causes no
- * flush. */
+/* `mvcc.swept` is the revision up to which compacted versions have been deleted, and
+ * `durable_swept` is its value at the last flush.  If there was nothing to delete, `mvcc.swept`
+ * advances without causing a flush, so `durable_swept` lags behind.  So if no changes are buffered
+ * and no flush is running, return `mvcc.swept`: all deletes are on disk then. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm)
 {
     bool is_all_flushed = sm->mvcc.tables.open.n == 0 && !sm->is_flushing;
@@ -371,9 +376,9 @@ bool statemachine_unsaved(const struct statemachine *sm)
 
 bool statemachine_urgent(const struct statemachine *sm)
 {
-    /* Reads waste time on skipping deleted keys in the write buffer, and that time does not count
-     * toward a transaction's read limit (PROGRAM_READ_MAX).  A flush removes the deleted keys, so
-     * ask for a flush long before the wasted time reaches that limit. */
+    /* Reads waste time skipping the deleted keys in the write buffer.  The limit on a transaction's
+     * reads (PROGRAM_READ_MAX) does not count that time, so it cannot bound it.  A flush removes
+     * the deleted keys, so ask for a flush once the wasted time exceeds a tenth of the limit. */
     enum { WASTED_WORK_MAX = PROGRAM_READ_MAX / 10 };
     return sm->divergence_unsaved || sm->urgent || sm->mvcc.wasted_work > WASTED_WORK_MAX;
 }

@@ -34,10 +34,10 @@
 
 #include <endian.h>
 
-/* The gets and lists of an ordinary log entry may return at most this many bytes.  A get that would
- * exceed the limit returns only a revision, and the node that received the request then reads the
- * value at that revision.  If the request does not allow such a deferred read, the leader must
- * propose the entry again, marked as EXPENSIVE_RESULTS. */
+/* The gets and lists of one log entry may normally return at most this many bytes.  A get that
+ * would exceed the limit returns only a revision.  The node that received the client's request then
+ * reads the value at that revision.  If the request does not allow this separate read, the leader
+ * must propose the entry again, with the mark EXPENSIVE_RESULTS, which permits large results. */
 enum { INLINE_BYTES_MAX = 64 * 1024 };
 
 /* An encoded command result has one header for the command, and one header for each operation.  No
@@ -51,7 +51,8 @@ enum { WORK_RECORD = 2 * WORK_LOOKUP };
 struct member {
     raft_id id;
     struct blob *announcement;
-    struct member_info info; /* The decoded `announcement`, into which its strings point. */
+    /* The decoded form of `announcement`.  Its strings point into `announcement`. */
+    struct member_info info;
 };
 
 /* The progress of an import from etcd (import_steps.c). */
@@ -63,13 +64,16 @@ struct import_state {
     /* The sum of import_digest over all keys.  The import tool compares it with the same sum over
      * etcd's keys. */
     uint64_t digest;
-    /* The last revision that was copied from etcd without its history of changes. */
+    /* The last revision at which the import copied only etcd's current keys, without the changes
+     * that led to them. */
     uint64_t loaded_revision;
-    /* Each change that is copied from etcd needs a number that is unique within its revision
-     * (kv_position.sub).  This field counts how many such numbers have been used, over all
-     * imports. */
+    /* Each change that is copied from etcd needs a sub-revision (kv_position.sub), a number that is
+     * unique within the change's revision.  This field counts the sub-revisions that all imports so
+     * far have assigned. */
     uint64_t subs_used;
-    bool is_exact; /* True if the keys equal those that etcd had at the state's current revision. */
+    /* True if the imported keys exactly match those that etcd had at this state's current
+     * revision. */
+    bool is_exact;
 };
 
 struct statemachine {
@@ -86,8 +90,8 @@ struct statemachine {
     bool configured;
     raft_index configuration_index;
     struct configuration configuration;
-    /* The checksum of the stored `configuration`, for the state's digest.  It is 0 until a log
-     * entry has set the configuration. */
+    /* The checksum of the stored `configuration`.  It is part of the digest, the hash by which
+     * nodes compare their states.  It is 0 until a log entry has set the configuration. */
     uint64_t configuration_checksum;
     bool first_known;
     struct configuration first;
@@ -95,19 +99,19 @@ struct statemachine {
     uint32_t n_removed;
     raft_id removed[REMOVED_MAX]; /* The ids of removed members, in order of removal. */
     bool awaits_jump;
-    /* A restored cluster first jumps to a revision above those of the old cluster.  While that jump
-     * is pending (`awaits_jump`), this is the lowest revision that it may jump to (--min-revision),
-     * or 0. */
+    /* A cluster that is restored from a backup first raises its revision above every revision of
+     * the old cluster.  While that jump is pending (`awaits_jump`), this field holds the operator's
+     * lower bound for the new revision (--min-revision), or 0 if there is none. */
     uint64_t jump_min_revision;
     uint64_t last_backup_ms;
-    /* The node's security settings, as bits of enum recorded_protection.  `protections` holds the
-     * current settings, and `stored_protections` the settings that were last written to the
-     * store. */
+    /* Whether the node uses client authentication and TLS between peers, as bits of enum
+     * recorded_protection.  `protections` holds the current settings, and `stored_protections` the
+     * settings that were last written to the store. */
     uint64_t protections, stored_protections;
     struct import_state import;
     uint64_t charge_limit, quota;
-    /* A checksum of the replicated counters (meta_digest_of), as they were after the last
-     * completely applied entry. */
+    /* A checksum of the replicated values that are kept in fields instead of in tables
+     * (meta_digest_of), as of the last completely applied entry. */
     uint64_t meta_digest;
 
     /* ---- fields that are local to this node, so no command's result may depend on them */
@@ -119,13 +123,13 @@ struct statemachine {
      * is the value that the flush in progress is writing, and `durable_swept` is the value that the
      * last completed flush wrote. */
     uint64_t sealed_swept, durable_swept;
-    /* Upper bounds on the disk space that writes have used (struct charges).  `sealed_charges` has
-     * the values that the flush in progress stores, and `durable_charges` those of the last
-     * completed flush. */
+    /* Running totals of the most disk space that writes can have used.  `sealed_charges` has the
+     * totals that the flush in progress is writing, and `durable_charges` has the totals that the
+     * last completed flush wrote. */
     struct charges sealed_charges, durable_charges;
     struct state_job job;
     enum state_divergence divergence;
-    /* The log index at which the nodes' digests were found to differ. */
+    /* The log index at which the checksums of the nodes' states were found to differ. */
     raft_index divergence_index;
     bool divergence_unsaved;
     /* True after applying has failed, perhaps in the middle of an entry.  The state in memory may
@@ -141,13 +145,15 @@ struct statemachine {
      * mvcc.data_bytes had before the entry began. */
     uint64_t applied_keys, applied_sum;
     uint64_t applied_charged, applied_data_bytes;
-    /* If the entry was refused for lack of space, the least number of bytes that it needs. */
+    /* If the entry was refused for lack of disk space, this is a lower bound on the bytes that it
+     * needs. */
     uint64_t needed_bytes;
     /* The command's idempotency key, which points into the entry. */
     struct idempotency idempotency;
     uint64_t idempotency_owner;
-    /* If the entry retries a command that was already applied, `results` points into that command's
-     * stored result, and this reference keeps the stored result alive.  Otherwise it is NULL. */
+    /* If the entry is a retry of a command that was already applied, a reference to that command's
+     * stored result.  It keeps the stored result alive, because `results` points into it.  NULL for
+     * any other entry. */
     struct blob *replayed;
     struct kv_op ops[PROGRAM_OPS_MAX];
     /* Holds the results of the entry if it is a retried write, or a command other than a

@@ -1,14 +1,17 @@
 /* verify_state.c - reads the whole state, and checks that its parts agree with each other.
  *
- * The digest that nodes compare is updated with each change, so it only shows that they have
- * applied the same entries.  This check shows that the store still holds what was applied.
+ * Nodes also compare digests (checksums) of their states.  But a digest is updated as entries are
+ * applied, so it cannot show that the store still holds what was applied.  This check can.
  *
- * Each change links to the previous change of its key, and the key's index row links to the latest
- * one.  Following all links would read the file in random order, so they are checked by a sum
- * instead.  Each change adds a checksum of its key and position, and each link subtracts the
- * checksum of its target.  If the sum is 0, every change is the target of exactly one link.  Links
- * only lead backward and a key has one index row, so the changes of each key then form one ordered
- * chain. */
+ * The changes of each key must form one chain.  The key's row in TABLE_KEYS (or TABLE_DELETED)
+ * links to the latest change, and each change links to the previous one.  Following the links would
+ * read the file in random order, so the check uses a sum instead:
+ *
+ *   - For each change, it adds a checksum of the change's key, revision and sub-revision.
+ *   - For each link, it subtracts that checksum for the change that the link points to.
+ *
+ * If the sum ends at 0, exactly one link points to each change.  That proves that each key has one
+ * ordered chain, because links only lead backward, and each key has only one starting row. */
 #include "auth/auth_store.h"
 #include "mvcc/mvcc.h"
 #include "mvcc/rows.h"
@@ -29,13 +32,14 @@ struct check {
     struct statemachine *sm;
     enum state_table table;
     uint64_t sum, keys, data_bytes, prepaid;
-    /* The total size of the changes to keys, up to the current row.  Each change records the size
-     * of all earlier changes as its own `offset`, so a mismatch shows that a change is missing. */
+    /* The total size of all changes to keys before the current row.  Each stored change has this
+     * same total in its own field `offset`.  If the two differ, a change is missing. */
     uint64_t offset;
     uint64_t time_ms; /* The time of the previous change.  The next change must not be older. */
-    /* Each change should be pointed to exactly once: by the next change of its key, or by the key's
-     * index row.  This sum adds the checksum of every change, and subtracts the checksum of every
-     * pointer's target, so it must end at 0. */
+    /* Exactly one link should point to each change: either from the next change of the same key,
+     * or, for the key's latest change, from the key's row in the index of keys.  This sum adds the
+     * checksum of every change, and subtracts the checksum of every link's target.  So it must end
+     * at 0. */
     uint64_t links;
     /* The sum of the checksums of the rows that TABLE_VERSIONS should have, minus the sum for the
      * rows that it really has.  It ends at 0 if the table is correct. */
@@ -60,8 +64,8 @@ bool statemachine_row_decodes(enum state_table table, struct slice key, struct s
     }
 }
 
-/* Notes that TABLE_LEASE_KEYS must have a row that binds `key` to `lease`.  Returns false if the
- * lease does not exist.  That means corruption, because a lease is removed only after its last
+/* Records that TABLE_LEASE_KEYS must have a row that binds `key` to `lease`.  Returns false if the
+ * lease does not exist.  The state is then corrupt, because a lease is removed only after its last
  * key. */
 static bool expect_binding(struct check *check, uint64_t lease, struct slice key)
 {
@@ -74,12 +78,13 @@ static bool expect_binding(struct check *check, uint64_t lease, struct slice key
     return lease == check->sm->mvcc.ending_lease || statemachine_lease(check->sm, lease) != NULL;
 }
 
-/* Returns the checksum that the change of `key` at position `at` contributes to the sum
- * check->links.
+/* Returns the checksum that identifies one change of `key`: the put or delete at `at` in the
+ * history.  check->links adds this checksum for the change itself, and subtracts it for each link
+ * to the change, so the sum must end at 0.
  *
- * A delete at or before mvcc.horizon, the revision up to which compaction removes old changes,
- * contributes 0.  Such a delete may be gone although a later change still links to it.  That is
- * harmless, because no read follows the link. */
+ * Compaction may have removed a delete at or before the revision mvcc.horizon, although a later
+ * change still links to that delete.  No read follows that link, so it is not an error, and the
+ * function returns 0 for these deletes. */
 static uint64_t target_checksum(const struct check *check, struct slice key, struct kv_position at,
                                 bool is_put)
 {
@@ -149,10 +154,12 @@ static enum err check_shortcut(void *arg, struct slice key, struct slice row)
     return OK;
 }
 
-/* Adds the checksum of `change` to check->links, and subtracts the checksum of the previous change
- * that it links to.  Compaction deletes old changes up to the revision mvcc.horizon.  So if
- * `change` is at or before that revision, the previous change may be gone, and is subtracted only
- * if it still exists. */
+/* Each change to a key links to the key's previous change.  To verify these links, this function
+ * adds a checksum of `change` to `check->links`, and subtracts the checksum of the previous change.
+ * If all links are intact, the sum is 0 at the end of the whole check.
+ *
+ * If `change` is at or before the revision `mvcc->horizon`, compaction may have deleted the
+ * previous change.  Its checksum is then subtracted only if it still exists. */
 static enum err check_link(struct check *check, const struct change_row *change)
 {
     unsigned char buf[VERSION_KEY_MAX];

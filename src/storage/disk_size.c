@@ -1,11 +1,11 @@
-/* disk_size.c - asks statvfs for the free space, and btrfs for the quota that statvfs leaves out.
+/* disk_size.c - measures the free disk space, taking quotas into account where possible.
  *
- * statvfs includes the project quotas of ext4 and XFS, and the quota of a ZFS dataset.  It ignores
- * the quota of a btrfs subvolume (its "qgroup"), but Linux 5.9 and later show that quota to every
- * user in sysfs.  Other quotas remain hidden until the file system refuses an allocation: those of
- * a user or a group, and a qgroup that spans several subvolumes.  copy_on_write.c handles the
- * refusal.
- */
+ * The result of statvfs reflects the project quotas of ext4 and XFS, and the quota of a ZFS
+ * dataset.  It ignores the quota of a btrfs subvolume (its "qgroup").  So this file reads that
+ * quota from sysfs, where Linux 5.9 and later show it to every user.
+ *
+ * We cannot see user quotas, group quotas, or a qgroup that spans several subvolumes.  They show
+ * only when the file system refuses an allocation, which copy_on_write.c handles. */
 #include "disk_size.h"
 
 #include <holdfast/arithmetic.h>
@@ -72,10 +72,11 @@ static uint64_t read_number(int directory, const char *name)
 /* Reads one limit of a btrfs quota group.  If that limit is set and leaves less free space than
  * *size shows, replaces *size by the quota's figures.
  *
- * btrfs adds new blocks to the quota's usage only at its next commit.  Until then it counts them in
- * the file `rsv_data`, so this function adds that figure to the usage.  Reservations for metadata
- * are ignored: they are far above the real need, and btrfs releases them before it refuses a
- * write. */
+ * btrfs adds newly written blocks to the quota's usage only at its next commit.  Until then it
+ * counts them as reserved, in the file `rsv_data`, so this function adds that figure to the usage.
+ *
+ * The space that btrfs reserves for metadata is not added.  btrfs reserves far more than it needs,
+ * and releases that space before it refuses a write. */
 static void apply_limit(int qgroup, const char *limit_name, const char *usage_name,
                         struct disk_size *size)
 {

@@ -124,8 +124,9 @@ void files_remove_directory(int *code, const char *path, const char *name)
     remove_one(code, path, name, true);
 }
 
-/* This function removes only files whose names it knows, so it never deletes another program's
- * file.  If such a file exists, the rmdir fails. */
+/* Removes the directory of an LMDB environment.  Only files with known names are deleted, so
+ * another program's file is never lost.  If the directory contains an unknown file, the rmdir
+ * fails. */
 void files_remove_environment(int *code, const char *path, const char *name)
 {
     static const char *const known[] = { "data.mdb", "lock.mdb",  "info",

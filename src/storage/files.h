@@ -38,9 +38,9 @@ void files_remove_directory(int *code, const char *path, const char *name);
  * directory. */
 void files_remove_environment(int *code, const char *path, const char *name);
 
-/* Closes `fd`, whose file may have been unlinked.  Closing a large unlinked file frees gigabytes at
- * once, which would stall every fsync on the file system for seconds.  So a background thread
- * truncates such a file in steps, unless the disk space is needed now. */
+/* Closes `fd`.  If its file is large and has been unlinked, a plain close would free gigabytes at
+ * once, and stall every fsync on the file system for seconds.  So a background thread truncates
+ * such a file in steps, unless the disk space is needed now. */
 void files_close_paced(int fd);
 /* Makes the background thread of files_close_paced free all pending files without further pauses,
  * and waits until it is done.  Call this before reporting a lack of disk space. */
@@ -57,8 +57,8 @@ struct file_place {
     uint64_t id;
     bool is_shared; /* True if a reflink copy or a file system snapshot shares the blocks. */
 };
-/* Returns where on the disk the first `size` bytes of the file lie.  They must lie in at most two
- * extents. */
+/* Returns where on the disk the first `size` bytes of the file lie.  Only the first two extents are
+ * examined, so `size` must be small enough not to span more. */
 struct file_place files_locate(int fd, uint64_t size);
 
 /* Returns how many bytes removing the file would free.  That excludes the blocks that it shares

@@ -8,17 +8,18 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/raft.h>
 
-/* This row of the log's `meta` table exists only after a restore or a recovery, and says which of
- * the two happened.  If the row exists, the cluster id cannot be derived from the list of the
- * initial members. */
+/* This row of the log's `meta` table exists only if the cluster was created by a restore or a
+ * recovery, and says which of the two it was.  Unlike an ordinary cluster's id, the id of such a
+ * cluster cannot be derived from the list of its initial members. */
 #define META_CREATED_BY "origin"
 /* After a recovery, the row `origin` reads "recovered at <index> from cluster <id>". */
 #define META_RECOVERED_AT "recovered at "
 #define META_RECOVERED_FROM " from cluster "
 
-/* This `meta` row exists only after a restore or a recovery.  It holds the id of the original
- * cluster that the data came from.  The log's copy of the row also has the time of the restore or
- * recovery.  The state has a copy with the id, so that backups include it. */
+/* This `meta` row exists only after a restore or a recovery, and is stored in both the log and the
+ * state.  It holds the id of the original cluster that the data came from.  In the log, it also
+ * holds the time of the restore or recovery.  The state has the row so that backups include the
+ * id. */
 #define META_LINEAGE "lineage"
 
 /* This row exists only in the log of a witness, a member that votes but stores no data. */
@@ -39,8 +40,8 @@ void meta_put_text(struct meta_put *row, const char *key, const char *text);
 void meta_of_identity(const struct identity *identity, struct meta_put rows[IDENTITY_ROWS]);
 /* Builds the row `cluster`, with the id as 16 hexadecimal digits. */
 void meta_of_cluster(uint64_t cluster, struct meta_put *row);
-/* Builds the row `lineage` of the state store.  It holds `lineage.origin`, the id of the original
- * cluster, as 16 hexadecimal digits. */
+/* Builds the row `lineage` of the state's `meta` table.  It holds the id of the original cluster,
+ * from before any restore or recovery (`lineage.origin`), as 16 hexadecimal digits. */
 void meta_of_origin(struct lineage lineage, struct meta_put *row);
 /* Builds the rows `term`, in decimal, and `vote`, as 16 hexadecimal digits.  A `vote` of 0 means
  * that the node has not voted in this term. */

@@ -1,5 +1,6 @@
-/* value_checksum.h - adds and verifies the checksum that follows each value in the state's tables
- * and in the log's `meta`.  LMDB has no checksums of its own. */
+/* value_checksum.h - adds and verifies the checksums of stored values, because LMDB has no
+ * checksums of its own.  A checksum follows each value in the state's tables and in the log's
+ * `meta` table. */
 #ifndef STORAGE_VALUE_CHECKSUM_H
 #define STORAGE_VALUE_CHECKSUM_H
 

@@ -1,7 +1,9 @@
-/* writer_thread.c - the thread that waits for the disk, so that the event loop does not.
+/* writer_thread.c - the thread that writes to the disk, so that the event loop never waits for a
+ * write.
  *
- * Jobs accumulate during a commit, and the next commit takes them all: this is group commit.  The
- * queues need no bound of their own, because proposals and the write buffer are bounded. */
+ * Jobs that arrive during one commit are queued, and the next commit writes them all together
+ * (group commit).  The job queues need no size limit, because the node already limits its pending
+ * Raft proposals and its write buffer. */
 #include "writer_thread.h"
 
 #include <holdfast/blob.h>
@@ -115,8 +117,8 @@ void writer_close(struct writer *writer, struct job_list *left)
     writer_free(writer);
 }
 
-/* The flag that cancels this thread's long scans of the state.  The pointer is thread-local, so
- * that a scan need not pass it through every call. */
+/* Points to the flag that cancels this thread's long scans of the state, or is NULL.  The pointer
+ * is thread-local, so that a scan need not pass it through every call. */
 
 static _Thread_local const atomic_bool *cancelled;
 

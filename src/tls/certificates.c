@@ -76,10 +76,10 @@ static bool load_identity(SSL_CTX *context, const struct tls_files *files, char 
     return false;
 }
 
-/* OpenSSL calls this during certificate verification.  It overrides two errors about the
- * certificate revocation list (CRL).  An expired CRL is still used, and a CA without a CRL is taken
- * to have revoked nothing.  Refusing all connections until there is a new CRL would stop the
- * cluster. */
+/* OpenSSL calls this during certificate verification.  It ignores two errors about the certificate
+ * revocation list (CRL): an expired CRL is still used, and a CA without a CRL is taken to have
+ * revoked nothing.  Otherwise every connection would be refused until a new CRL was installed, and
+ * the cluster would stop. */
 static int on_verified(int good, X509_STORE_CTX *verification)
 {
     int error = X509_STORE_CTX_get_error(verification);

@@ -1,10 +1,11 @@
 /* cluster_key.c - builds OpenSSL contexts that authenticate with a cluster key, a secret that all
  * nodes share.
  *
- * The key is used as an external pre-shared key of TLS 1.3.  OpenSSL takes such a key in the form
- * of a session, so we build a session with the key as its secret for each handshake.  The client
- * tells the server which key it uses by sending the key's name in plain text.  The name is derived
- * from a SHA-256 digest of the key, so it does not reveal the key. */
+ * The key is used as an external pre-shared key of TLS 1.3.  OpenSSL accepts a pre-shared key only
+ * in the form of a session.  So for each handshake, we build a session whose secret is the key.
+ *
+ * The client tells the server which key it uses by sending the key's name in plain text.  The name
+ * is derived from a SHA-256 digest of the key, so it does not reveal the key. */
 #include "cluster_key.h"
 
 #include "context.h"
@@ -161,9 +162,9 @@ static int on_find_session(SSL *connection, const unsigned char *name, size_t si
     return key == NULL || make_session(connection, key, out);
 }
 
-/* On the client, OpenSSL calls this to get the key to offer.  If the server has asked for a second
- * hello, `digest` is the hash that the server chose.  Our keys work only with SHA-256, so no key is
- * offered for another hash. */
+/* On the client, OpenSSL calls this to get the pre-shared key to offer to the server.  If the
+ * server has asked for a second ClientHello, `digest` is the hash function that the server chose.
+ * Our keys work only with SHA-256, so no key is offered if the server chose another one. */
 static int on_use_session(SSL *connection, const EVP_MD *digest, const unsigned char **name,
                           size_t *size, SSL_SESSION **out)
 {
@@ -199,8 +200,9 @@ SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *w
     if (server) {
         SSL_CTX_set_psk_find_session_callback(context, on_find_session);
     } else {
-        /* Require verification, but trust no CA.  Otherwise a server without the key could get
-         * accepted by presenting any certificate. */
+        /* The client requires a verified certificate, but trusts no CA, so only a server that knows
+         * the pre-shared key is accepted.  Otherwise a server without that key could get accepted
+         * by presenting any certificate. */
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
         SSL_CTX_set_psk_use_session_callback(context, on_use_session);
     }

@@ -1,4 +1,5 @@
-/* cluster_key.h - OpenSSL contexts that authenticate with a secret key that all nodes share. */
+/* cluster_key.h - creates OpenSSL contexts that authenticate with the *cluster key*, a secret that
+ * all nodes share. */
 #ifndef TLS_CLUSTER_KEY_H
 #define TLS_CLUSTER_KEY_H
 
@@ -6,18 +7,19 @@
 
 #include <openssl/ssl.h>
 
-/* Creates a server or client context with the one or two keys in the file files->cluster_key.  On
- * failure, returns NULL with the reason in `why`. */
+/* Creates a server or client context that authenticates with a secret key that all nodes share.
+ * files->cluster_key is the path of a file with one or two such keys.  On failure, returns NULL
+ * with the reason in `why`. */
 SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *why);
 /* Returns true if the context authenticates with cluster keys, and false if it uses
  * certificates. */
 bool cluster_key_is_in_context(const SSL_CTX *context);
 unsigned cluster_key_count(const SSL_CTX *context);
-/* Selects which cluster key a client connection offers.  `slot` is taken modulo the number of
- * keys. */
+/* Selects which of the cluster's shared secret keys a client connection offers in its handshake.
+ * `slot` is the index of the key, modulo the number of keys. */
 void cluster_key_choose(SSL *connection, unsigned slot);
-/* Returns true if the connection's handshake used a cluster key, even if that key has since been
- * removed from the file. */
+/* Returns true if the connection's handshake used a cluster key (a secret that all nodes share),
+ * even if that key has since been removed from the key file. */
 bool cluster_key_is_used(const SSL *connection);
 /* Returns true if `context` has the key that the connection was made with.  After a reload, this
  * finds the connections whose key was removed from the file. */

@@ -27,7 +27,8 @@ static bool is_for_clients(const struct tls_files *files)
 }
 
 /* Chooses the application protocol (ALPN), and prefers HTTP/2 to HTTP/1.1.  A proxy that offers
- * both sends all its requests in the chosen protocol, and gRPC works only with HTTP/2. */
+ * both sends all its requests in the chosen protocol, so choosing HTTP/1.1 would break its gRPC
+ * calls, which need HTTP/2. */
 static int choose_protocol(SSL *ssl, const unsigned char **out, unsigned char *size,
                            const unsigned char *offered, unsigned offered_size, void *arg)
 {

@@ -11,9 +11,10 @@
  * returns false. */
 bool tls_reject(char *why, const char *begin, const char *path);
 
-/* Creates a server or client context with the settings that apply whether it uses certificates or a
- * cluster key.  A context for a client port also offers HTTP/2, and may accept TLS 1.2.  On
- * failure, returns NULL with the reason in `why`. */
+/* Creates a server or client context, with the settings that are common to both kinds of
+ * authentication: certificates, and a secret key that the nodes share.  A context for the port that
+ * serves clients also offers HTTP/2, and may accept TLS 1.2.  On failure, returns NULL with the
+ * reason in `why`. */
 SSL_CTX *context_new(const struct tls_files *files, bool server, char *why);
 
 /* Returns true if a file is configured, that is, if `path` is neither NULL nor empty. */

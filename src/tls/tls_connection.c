@@ -1,13 +1,15 @@
 /* tls_connection.c - creates TLS connections as bufferevents, and reads, writes and inspects them.
  *
- * libevent's OpenSSL bufferevents have two shortcomings.  They use a separate TLS record and system
- * call for each piece of output, which tls_write_now avoids.  They also close without sending
- * close_notify, so tls_close_notify sends it.  Never set a read watermark on these bufferevents:
- * libevent would overlook input that OpenSSL has already buffered, and the connection would hang.
+ * This file works around several shortcomings of libevent's OpenSSL bufferevents:
+ *   - They use a separate TLS record and system call for each piece of output.  tls_write_now
+ *     avoids that.
+ *   - They close without sending close_notify, so tls_close_notify sends it.
+ *   - They run an expensive handshake as soon as bytes arrive, and can report the end of the
+ *     input before its last bytes.  So on accepted connections, libevent only writes.  The
+ *     server reads with tls_read instead, at a time of its choice.
  *
- * On accepted connections, libevent only writes.  If libevent also read, it would run an expensive
- * handshake whenever bytes arrive, and could report the end of the input before the last bytes.  So
- * the server calls tls_read instead, at a time of its choice. */
+ * Never set a read watermark on these bufferevents.  libevent would overlook input that OpenSSL has
+ * already buffered, and the connection would hang. */
 #include "certificates.h"
 #include "cluster_key.h"
 #include "tls_state.h"
@@ -30,9 +32,9 @@ enum {
      * buffer.  Larger output is left to libevent. */
     WRITE_MAX = 64 * 1024,
     /* The most socket reads in one call of tls_read.  Each TLS record takes two reads.  OpenSSL
-     * keeps reading as long as the records that arrive have no application data, as with a hello
-     * that is cut into single bytes.  Without this limit, a fast sender could occupy the thread
-     * indefinitely. */
+     * keeps reading as long as the records that arrive have no application data, for example when a
+     * ClientHello is split into one-byte records.  Without this limit, a fast sender could occupy
+     * the thread indefinitely. */
     SOCKET_READS_MAX = 32,
 };
 
@@ -222,8 +224,9 @@ bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, 
     bool plain_http = is_plain_text(ssl, error);
     if (plain_http && !SSL_is_server(ssl))
         reason = "the other side does not use TLS";
-    /* When the cluster keys differ, OpenSSL falls back to certificates and reports an error about
-     * those.  Report the real cause instead. */
+    /* Nodes can authenticate with a shared secret, the cluster key.  If their keys differ, OpenSSL
+     * falls back to certificates and reports a certificate error.  Report the real cause
+     * instead. */
     if (reason != NULL && !plain_http && cluster_key_is_in_context(SSL_get_SSL_CTX(ssl)))
         reason = "the other side does not have the same cluster key";
     if (reason != NULL)
@@ -234,8 +237,8 @@ bool tls_explain_error(struct bufferevent *bev, unsigned long error, char *out, 
 bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
 {
     unsigned long error = 0;
-    /* libevent returns the errors newest first, and we want the oldest.  Skip the values without a
-     * library code: they are results of SSL_get_error, not OpenSSL error codes. */
+    /* libevent returns the errors newest first, and we want the oldest.  Skip the values for which
+     * ERR_GET_LIB is 0: those are results of SSL_get_error, not OpenSSL error codes. */
     unsigned long next = bufferevent_get_openssl_error(bev);
     while (next != 0) {
         if (ERR_GET_LIB(next) != 0)
@@ -247,10 +250,10 @@ bool tls_why_failed(struct bufferevent *bev, char *out, size_t size)
 
 /* ---- input and output */
 
-/* Limits how often one tls_read reads the socket.  OpenSSL calls this function before and after
- * each operation on the socket.  Once the allowed reads are used up, the function makes the socket
- * appear empty.  The rest of the input stays in the kernel, so the socket is still readable at the
- * next poll. */
+/* An OpenSSL callback that limits how many times one call of tls_read may read the socket.  OpenSSL
+ * calls it before and after each operation on the socket.  Once the allowed reads are used up, the
+ * callback makes the socket appear empty.  The rest of the input stays in the kernel, so the socket
+ * is still readable at the next poll. */
 static long limit_socket_reads(BIO *socket, int operation, const char *data, size_t size, int argi,
                                long argl, int result, size_t *processed)
 {

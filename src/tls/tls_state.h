@@ -1,5 +1,5 @@
-/* tls_state.h - defines struct tls, the loaded TLS settings of one port or of the links to other
- * nodes. */
+/* tls_state.h - defines struct tls, which holds loaded TLS settings.  One such struct serves either
+ * one listening port or the connections to other nodes. */
 #ifndef TLS_STATE_H
 #define TLS_STATE_H
 

@@ -89,8 +89,9 @@ static enum err check_kind(struct backup_file *backup)
     return lmdb_version_check_file(backup->path, backup->message);
 }
 
-/* Compares the file with the SHA-256 in FILE.sha256.  If that file is missing, it uses the SHA-256
- * that ends a backup saved through etcd's API.  A backup that has neither passes. */
+/* Checks the backup against the SHA-256 in the companion file FILE.sha256.  Without that file, it
+ * uses the SHA-256 at the end of the backup, which is present if the backup was saved through
+ * etcd's API.  Returns OK if there is no SHA-256 in either place. */
 static enum err check_sha256(struct backup_file *backup)
 {
     char wanted[SHA256_TEXT_MAX], found[SHA256_TEXT_MAX];
@@ -218,8 +219,9 @@ int backup_file_fail(const struct backup_file *backup, enum err err)
 
 /* ---- Reading only the beginning of a backup */
 
-/* Takes the timeline and the revision from the rows of the table `meta`, which comes first in a
- * backup.  At the first row of another table, it returns ERR_NOT_FOUND to stop the decoder. */
+/* Fills in the struct backup_position `arg` from the `meta` rows "timeline" and "revision".  The
+ * table `meta` comes first in a backup.  So at the first row of another table, this callback
+ * returns ERR_NOT_FOUND to stop the decoder. */
 static enum err take_position(void *arg, const struct stream_row *row)
 {
     struct backup_position *position = arg;
@@ -236,9 +238,9 @@ static enum err take_position(void *arg, const struct stream_row *row)
 bool backup_file_read_position(const char *path, struct backup_position *out)
 {
     struct row_decoder decoder = { .take = take_position, .arg = out };
-    /* The rows of a backup may be followed by a SHA-256, which the decoder would reject.  The total
-     * length of the rows is a multiple of this buffer's size, so a read of rows never includes the
-     * SHA-256. */
+    /* A backup file may end with a SHA-256 after its rows, and the decoder would reject those
+     * bytes.  The rows' total length is a multiple of ROW_STREAM_ALIGNMENT.  So reads of that size
+     * end exactly at the end of the rows, before the SHA-256. */
     unsigned char bytes[ROW_STREAM_ALIGNMENT];
     enum err err = OK;
     /* A state that was never written to has no `revision` row, and is at revision 1. */
@@ -278,8 +280,9 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
     enum err err = statemachine_resolve(backup->sm, when, clock_wall_ms(), &found);
     *revision = found.revision;
     const char *latest = MOMENT_TEXT(backup->latest);
-    /* Warn if --at names a time after the backup's last change.  This is not an error, because the
-     * backup does not show whether the cluster made any further changes before that time. */
+    /* Warn if --at names a time after the backup's last change.  The cluster may or may not have
+     * made more changes between the two times.  The backup cannot show that, so this is not an
+     * error. */
     if (err == OK && (when.kind == WHEN_TIME || when.kind == WHEN_AGE) &&
         found.revision == backup->latest.revision)
         fprintf(stderr,

@@ -1,5 +1,6 @@
 /* backup_rotation.c - decides which old backups `holdfast backup --keep` deletes.  An old backup
- * may be deleted only if the new backup is a later state of the same history.  Among those old
+ * may be deleted only if the new backup supersedes it: both come from the same sequence of
+ * revisions (timeline), and the new backup's revision is at least as high.  Of the superseded
  * backups, the most recent ones are kept. */
 #include <holdfast/backup_rotation.h>
 
@@ -12,9 +13,10 @@ enum backup_fate backup_rotation_compare(struct backup_position old, struct back
     return old.revision > newest.revision ? BACKUP_LATER_REVISION : BACKUP_EXPIRED;
 }
 
-/* A backup's name contains the time at which it was made.  If a name sorts after that of the backup
- * just made, the clock was wrong then or is wrong now.  We cannot tell which, so `keep` applies
- * separately to the backups that sort before the new one and to those that sort after it. */
+/* A backup's name contains the time at which it was made, so the backup just made, `newest`, should
+ * sort last.  If another name sorts after it, the clock was wrong for one of the two, and we cannot
+ * tell for which.  So the limit `keep` applies separately to the backups that sort before `newest`
+ * and to those that sort after it. */
 void backup_rotation_decide(const struct stored_backup *backups, size_t n,
                             const struct stored_backup *newest, uint64_t keep,
                             enum backup_fate *fates)

@@ -30,8 +30,9 @@ static const struct flag profile_settings[] = {
     { .name = NULL },
 };
 
-/* Builds the path of the profile, and returns true if that file exists.  The path is
- * $XDG_CONFIG_HOME/holdfast, or ~/.config/holdfast without that variable. */
+/* Builds the path of the profile, the user's file of connection settings, and returns true if that
+ * file exists.  The path is $XDG_CONFIG_HOME/holdfast, or ~/.config/holdfast if that variable is
+ * not set. */
 static bool find_profile(char folder[PATH_SIZE_MAX], char path[PATH_SIZE_MAX])
 {
     enum { FILE_NAME_ROOM = 16 };
@@ -133,8 +134,9 @@ static bool read_token(struct connect *connect, char *why)
     return line[0] != '\0' || reject(why, "%s holds no token", connect->token_file);
 }
 
-/* The client library loads the private key itself.  This reads the file only to get the checks and
- * the error messages of secret_file_read. */
+/* Checks that the private key file at `path` can be used.  The client library loads the key itself,
+ * so the contents are discarded here.  The file is read only so that secret_file_read checks it,
+ * and describes any problem in `why`. */
 static bool check_key(const char *path, char *why)
 {
     char *text = memory_new(KEY_FILE_MAX + 1);

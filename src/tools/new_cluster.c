@@ -1,8 +1,9 @@
 /* new_cluster.c - the flags and the clock check that `holdfast restore` and `holdfast recover`
  * share.
  *
- * Both commands accept all flags of the server, plus the few in `own_flags`.  Those few are taken
- * out of argv first, and the server's parser reads the rest. */
+ * Both commands accept all flags of the server, plus the extra flags in the table `own_flags`.
+ * This file removes the extra flags from argv first, and the server's parser then reads the
+ * rest. */
 #include "new_cluster.h"
 
 #include <holdfast/clock.h>
@@ -31,8 +32,9 @@ static const struct flag own_flags[] = {
     { .name = NULL },
 };
 
-/* Returns the entry of the table `own_flags` that `word` names, or NULL.  Only full names match,
- * because an abbreviation may be meant for one of the server's options. */
+/* Returns the flag in the table `own_flags` that the argument `word` names, or NULL.  Only a flag's
+ * full name matches.  The command line may also contain the server's options, and an abbreviation
+ * could be meant for one of those. */
 static const struct flag *find_own(unsigned groups, const char *word, const char **value)
 {
     const struct flag *flag = word[0] == '-' ? flags_find(own_flags, groups, word, value) : NULL;

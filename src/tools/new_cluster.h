@@ -19,16 +19,17 @@ struct new_cluster_flags {
     bool yes;              /* True if recover should not ask for confirmation. */
 };
 
-/* Reads the server's options into `options`, and the command's own flags into `flags`.
- * usage->groups selects the flags of restore or of recover.  Returns COMMAND_CONTINUE if the
- * command should run, or the exit status after --help or a usage error. */
+/* Reads the server's options into `options`, and the command's own flags into `flags`.  The command
+ * is `holdfast restore` or `holdfast recover`, and usage->groups says which command's flags to
+ * accept.  Returns COMMAND_CONTINUE if the command should run.  After --help or a usage error,
+ * returns the exit status. */
 int new_cluster_read_flags(const struct usage *usage, int *argc, char **argv,
                            struct options *options, struct new_cluster_flags *flags);
 
-/* A restored or recovered cluster computes its first revision from the wall clock, so this checks
- * that the clock is plausible.  `latest` is the old data's last revision and its time.  If the
+/* Checks that the wall clock is plausible, because a restored or recovered cluster computes its
+ * first revision from that clock.  `latest` is the old data's last revision and its time.  If the
  * clock is behind that time or absurdly far ahead, prints an error and returns false.  The check
- * always passes if `min_revision` is not 0. */
+ * always passes if the operator has given --min-revision (`min_revision` is not 0). */
 bool new_cluster_check_jump(struct moment latest, uint64_t min_revision);
 
 #endif

@@ -6,8 +6,8 @@
 #include <holdfast/options.h>
 
 /* Finds the directory of the node named `id` in `data_dir`, and writes its path to `out`.  If `id`
- * is NULL, the result is `data_dir` itself if that is a node's directory, or else the only node's
- * directory inside it.  Prints an error and returns false unless exactly one directory matches.
+ * is NULL, `data_dir` must either be a node's directory itself, or contain exactly one.  Prints an
+ * error and returns false unless exactly one directory matches.
  *
  * If the process runs as root, it accesses files as the directory's owner after this call. */
 bool offline_find_directory(const char *data_dir, const char *id, char out[OPTION_PATH_MAX]);

@@ -14,8 +14,9 @@
 /* A scan ends its read transaction after this time, so that a running node can reuse the pages that
  * it has freed meanwhile. */
 enum { TXN_US_MAX = 50 * 1000 };
-/* A caller with an `after_txn` callback buffers its output during a read transaction.  Ending the
- * transaction after this many bytes keeps that buffer small. */
+/* If the scan has an `after_txn` callback, its caller buffers output until the read transaction
+ * ends.  The scan ends the transaction after reading this many bytes, which keeps that buffer
+ * small. */
 enum { TXN_BYTES_MAX = 1024 * 1024 };
 
 /* Tracks how long a scan's current read transaction has been open, and how many bytes it has
@@ -24,8 +25,9 @@ struct read_txn {
     struct walk *walk;
     uint64_t began_us;
     size_t bytes;
-    /* `paused` means that the transaction has reached its limit, and the scan goes on in a new one.
-     * `ended` means that the caller's callback has stopped the scan. */
+    /* `paused` means that this read transaction has reached its limit on time or bytes, so the scan
+     * continues in a new transaction.  `ended` means that the caller's callback has stopped the
+     * scan. */
     bool paused, ended;
 };
 
@@ -73,8 +75,8 @@ static bool on_entry(void *arg, const struct readonly_entry *entry)
 {
     struct log_walk *log = arg;
     bool more = true;
-    /* Each transaction starts one entry early, only to learn that entry's term.  The callback gets
-     * only the entries from `next` on. */
+    /* Each read transaction starts one entry before `log->next`, only to learn that entry's term.
+     * Do not pass that extra entry to the callback. */
     if (entry->index >= log->next) {
         bool wanted = log->fn(log->txn.walk->arg, entry, log->next, log->term);
         more = txn_continues(&log->txn, wanted, entry->bytes.size);
@@ -94,9 +96,10 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
         if (err != OK)
             break;
         uint64_t base = 0;
-        /* Since the last transaction, a running node may have dropped its oldest entries or
-         * replaced its newest ones.  So forget the previous term, and look up where the log begins
-         * now: `base` is the index of the last entry that was dropped. */
+        /* Since the previous LMDB transaction, a running node may have dropped its oldest entries
+         * or replaced its newest ones.  So forget the term of the entry that was read last, and
+         * look up where the log begins now.  `base` is the index of the last entry that was
+         * dropped. */
         log.term = 0;
         readonly_number(walk->readonly, "base_index", &base);
         if (log.next <= base + 1) {
@@ -169,7 +172,8 @@ enum err walk_statemachine(struct walk *walk, walk_page_fn *fn, void *arg)
             break;
         struct state_store *store = readonly_store(walk->readonly, &transaction);
         /* The state machine caches data from the file.  If a running node has written to the file
-         * since the last transaction, that cache is stale, so load a new state machine. */
+         * since this walk's previous read transaction, that cache is stale, so load a new state
+         * machine. */
         if (sm == NULL || transaction != loaded) {
             statemachine_free(sm);
             sm = NULL;

@@ -19,7 +19,8 @@ struct walk {
     void *arg; /* This is passed to every callback of the scan. */
     /* If not NULL, this is called at the start of each read transaction. */
     void (*begin)(void *arg, struct readonly *readonly);
-    /* If not NULL, this is called after each read transaction has ended.  Print output here. */
+    /* If not NULL, this is called after each read transaction has ended.  Print any output from
+     * this callback, because printing can block, and must not keep a transaction open. */
     void (*after_txn)(void *arg);
 };
 
@@ -36,8 +37,8 @@ MUST_CHECK enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn 
 MUST_CHECK enum err walk_state(struct walk *walk, enum state_table table, struct slice prefix,
                                readonly_item_fn *fn);
 
-/* A callback that reads the next part of the state from `sm`, about PAGE_BYTES_MAX bytes.  It keeps
- * its own position, and sets *done after the last part. */
+/* A callback that reads the next part of the state from `sm`, about PAGE_BYTES_MAX bytes.  The
+ * callback must remember where its next call should continue, and set *done after the last part. */
 typedef enum err walk_page_fn(void *arg, struct statemachine *sm, bool *done);
 /* Calls `fn` once per read transaction until `fn` sets *done or fails.  Each call gets a state
  * machine that shows the state as of that transaction. */

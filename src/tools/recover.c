@@ -91,9 +91,9 @@ static void explain(const struct recovery *r)
            r->last);
 }
 
-/* Sets the bool at `arg` to whether the cluster has a witness, a voter that stores no data.  It is
- * called for each row of the state's `meta` table.  The row `configuration` lists the members as
- * text, and marks a witness with ",witness" (src/statemachine/configuration.c). */
+/* Called for each row of the state's `meta` table.  Sets the bool at `arg` to true if the cluster
+ * has a witness, a voter that stores no data.  The row `configuration` lists the members as text,
+ * and marks a witness with ",witness" (src/statemachine/configuration.c). */
 static bool find_witness(void *arg, struct slice key, struct slice text)
 {
     if (slice_equal(key, slice_text("configuration")))
@@ -138,9 +138,11 @@ static bool confirm(void *arg, const struct recovery *found)
     return dialogue->confirmed;
 }
 
-/* Prints the commands that rescue the intact keys of a node which cannot be recovered.  The
- * commands are safe to run twice: `set -C` refuses to overwrite the saved file, and `mv` prevents a
- * second import from overwriting newer values. */
+/* For a node that cannot be recovered, prints shell commands that export its intact keys to a file,
+ * and import that file again.
+ *
+ * The commands are safe to run twice.  `set -C` keeps a second export from overwriting the file.
+ * `mv` renames the file after the import, so that a second import cannot overwrite newer values. */
 static void advise_export(const char *path, const char *name)
 {
     char message[STORAGE_MESSAGE_MAX];

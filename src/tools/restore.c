@@ -76,9 +76,9 @@ static enum err flush(struct statemachine *sm, struct state_store *state)
     return OK;
 }
 
-/* Checks that the disk and LMDB's map size have room for the spare space that a node needs in
- * addition to its data.  Prints an error if they do not.  Without the spare space the node would
- * start, but could not even delete keys. */
+/* Returns true if both the disk and LMDB's map have the spare space that a node needs in addition
+ * to its data.  Otherwise prints an error.  Without the spare space, the restored node would start,
+ * but could not even delete keys. */
 static bool has_reserves(const struct statemachine *sm, struct state_store *state)
 {
     struct state_stats stats;
@@ -91,8 +91,8 @@ static bool has_reserves(const struct statemachine *sm, struct state_store *stat
         SIZE_TEXT(needed_bytes));
 }
 
-/* The callback with which data_directory_restore lets the caller edit the restored state.  It
- * undoes all revisions after `restore->point`, and flushes periodically so that memory use stays
+/* data_directory_restore calls this callback to edit the restored state.  The callback undoes all
+ * revisions after `restore->point`.  It flushes the state periodically, so that memory use stays
  * bounded. */
 static enum err edit_state(void *arg, struct state_store *state)
 {
@@ -170,9 +170,9 @@ static int create_directory(const char *path, const struct options *options,
     struct identity *identity = &config->identity;
     identity->lineage = lineage_next((struct lineage){ .origin = backup->origin },
                                      backup->latest.time_ms, clock_wall_ms());
-    /* All nodes of a restored cluster must compute the same cluster id.  Only a cluster of one node
-     * can therefore mix the current time into its id.  That makes the id differ from that of an
-     * earlier restore of the same backup. */
+    /* Two restores of the same backup should get different cluster ids, so mix the current time
+     * into the id.  That is possible only for a cluster of one node.  In a larger cluster, each
+     * node runs the restore separately, and all must compute the same id. */
     uint64_t unique = config->n_members == 1 ? identity->lineage.founded_ms : 0;
     identity->cluster =
         new_cluster_id(identity->cluster ^ unique, backup->info.checksum, &restore->point);

@@ -27,9 +27,9 @@ static void clear_row(struct log_store *log)
     log->ops->submit(log, job);
 }
 
-/* Deletes the row in the log which records that a newer cluster has replaced this node's cluster,
- * if that row exists.  The row holds the newer cluster's address, which is copied to `raft_addr`
- * (META_TEXT_MAX bytes). */
+/* The log's metadata may have a row (SUPERSEDED_ROW) which records that a newer cluster has
+ * replaced this node's cluster.  If so, this function deletes the row.  It also copies the row's
+ * content, the newer cluster's address, to `raft_addr` (META_TEXT_MAX bytes). */
 static enum err resume(const struct options *options, const char *path, char *raft_addr,
                        char *message)
 {

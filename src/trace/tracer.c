@@ -38,8 +38,7 @@ struct tracer {
     uint32_t per_million;
     pthread_t thread;
     struct job_queue spans;
-    /* tracer_free sets this deadline, after which a running export is aborted.  It is 0 until
-     * then. */
+    /* The time after which a running export is aborted.  It is 0 until tracer_free sets it. */
     _Atomic uint64_t stop_ms;
     _Atomic uint64_t exported, dropped;
     /* When a failed export was last logged.  Only the tracer's thread uses this field. */
@@ -59,8 +58,8 @@ static void write_id(struct json *out, const char *name, const unsigned char *id
     json_text(out, name, text);
 }
 
-/* Writes a time in nanoseconds.  The number is written as a string, because protobuf's JSON mapping
- * represents 64-bit integers that way. */
+/* Writes a time that is given in microseconds as a number of nanoseconds.  The number is written as
+ * a string, because protobuf's JSON mapping represents 64-bit integers that way. */
 static void write_time(struct json *out, const char *name, uint64_t us)
 {
     char text[32];

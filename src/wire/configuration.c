@@ -35,7 +35,8 @@ static bool member_valid(const struct configuration *configuration, uint32_t i)
         return false;
     if (member->leaving && member->voter)
         return false;
-    /* `stays` and `replaces` control a learner's promotion, so only a learner may have them. */
+    /* Only a learner may have `stays` (do not promote it automatically) or `replaces` (the member
+     * to remove when it is promoted). */
     if (!learner && (configuration->stays[i] || configuration->replaces[i] != 0))
         return false;
     if (configuration->replaces[i] == member->id)

@@ -1,9 +1,9 @@
 /* log_record.c - encodes and decodes log records: a header of fixed size, then the payload.
  *
  * The checksum is stored between the header's other fields and the payload, so it is computed in
- * two steps.  The first step covers those fields, with the entry's index as the seed.  The second
- * step covers the payload, with the first result as the seed.  Because of the first seed, a record
- * that is read under the wrong index fails the check. */
+ * two steps.  The first step hashes the header fields, with the entry's index as the seed.  The
+ * second step hashes the payload, with the first hash as the seed.  The checksum thus depends on
+ * the index, so a record that is read under the wrong index fails the check. */
 #include <holdfast/log_record.h>
 
 #include "cursor.h"

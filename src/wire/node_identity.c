@@ -1,8 +1,10 @@
-/* node_identity.c - derives the ids of members and clusters, decides which of two copies of a
- * cluster is newer, and validates names and addresses.
+/* node_identity.c - derives the ids of members and clusters, and validates node names and
+ * addresses.  It also decides whether one cluster supersedes another, after a restore or recovery
+ * has created a new cluster from the same data.
  *
- * A command with an invalid name or address does not decode, so all nodes must agree on what is
- * valid.  The checks therefore use no Unicode tables, which differ between library versions. */
+ * All nodes must agree on which names and addresses are valid, because a node cannot decode a
+ * replicated command that contains an invalid one.  So the validation uses no Unicode tables, which
+ * differ between library versions. */
 #include <holdfast/node_identity.h>
 
 #include "cursor.h"

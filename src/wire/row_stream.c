@@ -1,10 +1,12 @@
-/* row_stream.c - encodes and decodes snapshots and backups.  The encoder and the decoder each
+/* row_stream.c - encodes and decodes snapshots and backups.
+ *
+ * A stream consists of a header, blocks of rows, and a trailer.  The encoder and the decoder each
  * buffer at most one block.  The layout, with sizes in bytes:
  *
- *     header    "HOLDFAST", version (8), disk space needed (8), checksum (8)
- *     block     size of the body (4), table (4), body: rows, checksum (8)
- *     row       size of the key (2), size of the value (4), key, value
- *     trailer   a block of table 255, with the body: number of rows (8), digest (8), zeros */
+ *       header    "HOLDFAST", version (8), disk space needed (8), checksum (8)
+ *       block     size of the body (4), table (4), body: rows, checksum (8)
+ *       row       size of the key (2), size of the value (4), key, value
+ *       trailer   a block of table 255, with the body: number of rows (8), digest (8), zeros */
 #include <holdfast/row_stream.h>
 
 #include <holdfast/blob.h>

@@ -8,7 +8,7 @@
 #include <string.h>
 
 enum {
-    /* The first block is small, because even a small block is enough for most calls. */
+    /* The size of an arena's first block.  It is small, because most calls need no more. */
     FIRST_SIZE = 1152,
     BLOCK_SIZE = 8 * 1024,
     /* A block that is made for one large object has this much room for small objects after it. */

@@ -35,13 +35,14 @@ typedef void encode_fn(struct encoder *encoder, const void *arg);
 size_t encoded_size(encode_fn *encode, const void *arg);
 
 /* These three functions return the protobuf size of a nested message, including its tag and its
- * length.  They use only an item's `value_size`, so the value itself need not be loaded. */
+ * length.  key_value_size and event_size take the size of a value from the item's `value_size`, so
+ * the value itself need not be loaded. */
 uint64_t nested_size(uint64_t content_size);
 size_t key_value_size(const struct kv_item *item, bool with_value);
 size_t event_size(const struct kv_change *change);
 
 /* In the functions below, `field` is the field of the enclosing message that holds the new message.
- * Its field number must be below 16. */
+ * Its field number must be below 16, so that its protobuf tag fits into one byte. */
 
 /* Begins a message, and writes the fields that are set in `message`.  `content_size` is the
  * protobuf size of the whole message, including the fields that the caller adds before

@@ -120,8 +120,8 @@ static bool is_valid(const ProtobufCMessageDescriptor *type, struct slice rest, 
             return false;
         const ProtobufCFieldDescriptor *field =
             protobuf_c_message_descriptor_get_field(type, number);
-        /* An unknown field counts extra against the limit on fields.  protobuf-c keeps such a
-         * field, and needs many times its encoded size to do so. */
+        /* Count an unknown field as several fields, because protobuf-c stores it in many times more
+         * memory than its encoding takes. */
         if (field == NULL) {
             *fields_left -= UNKNOWN_COST;
             continue;
@@ -165,8 +165,8 @@ void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *type
 
 /* ---- Key ranges */
 
-/* Shortens the range bound `bound` to at most KEY_SIZE_MAX bytes, without changing which keys the
- * range selects.  Returns an empty slice if `bound` is too long and is greater than every possible
+/* Returns a range bound of at most KEY_SIZE_MAX bytes that selects the same keys as `bound`.
+ * Returns an empty slice if there is no such bound, because `bound` is greater than every possible
  * key. */
 static struct slice shorten(struct arena *arena, struct slice bound)
 {
@@ -183,8 +183,9 @@ struct key_range key_range_of(struct arena *arena, ProtobufCBinaryData key,
     /* In etcd, a `range_end` of one NUL byte means that the range has no upper bound. */
     if (slice_equal(slice_of_field(range_end), slice_of("", 1)))
         range.upper.size = 0;
-    /* No key can match if the single key is too long to be stored, or if the range begins above
-     * every possible key.  Equal bounds make the range empty. */
+    /* No stored key can match if the request names a single key that is too long, or a range that
+     * begins above every possible key.  In both cases, return an empty range by making its bounds
+     * equal. */
     if (key.len > KEY_SIZE_MAX && (!range.ranged || range.lower.size == 0)) {
         range.ranged = true;
         range.lower = range.upper = slice_of(key.data, KEY_SIZE_MAX);

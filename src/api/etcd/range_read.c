@@ -2,17 +2,18 @@
  * at one revision.  A first pass measures the size of the response, and a second pass fetches the
  * items (range_read.h).
  *
- * For a response in key order, the first pass reads only the first page with its values.  It gets
- * the sizes of the later items from the key index.  Keys beyond the request's limit are only
- * counted, because etcd's `count` covers the whole range regardless of the limit and the filters.
+ * If the response is in key order, the first pass reads values only for the first page.  For the
+ * later items, it takes the sizes from the key index.  Keys beyond the request's limit are not
+ * measured, but they are still counted, because etcd's `count` covers the whole range regardless of
+ * the limit and the filters.
  *
- * For any other order, the items are sorted in batches of bounded size (sorter.h), and each batch
- * costs one scan of the whole range.  Unless the order is by value, the scan reads mostly keys, and
- * the values are then fetched one by one.
+ * For any other order, the items are sorted in batches of bounded size (sorter.h).  Each batch
+ * costs one scan of the whole range.  Unless the order is by value, the scan skips most values, and
+ * the values that are needed are then fetched one by one.
  *
  * If a sorted request has a limit, the size of the response depends on which items come first, so
- * the first pass must sort too.  Its scans could take very long while the client receives nothing,
- * so they all share one deadline. */
+ * the first pass must sort too.  That can take many scans, during which the client receives
+ * nothing.  To bound this wait, all scans of the first pass share one deadline. */
 #include "range_read.h"
 
 #include "encoder.h"
@@ -168,8 +169,8 @@ static void submit(struct call *call, void (*finish)(struct call *))
     struct read_point *read = &call->op.read;
     if (range->view.revision != 0) {
         op_read_at(&call->op, range->view);
-        /* The data at a fixed revision never changes, so later pages need no check with the
-         * leader. */
+        /* The revision at which to read this range is already fixed.  The data at a fixed revision
+         * never changes, so this node can read it without asking the leader again. */
         call->parameters.consistency = CONSISTENCY_STALE;
     } else {
         read->revision = (uint64_t)MAX(range->request->revision, 0);
@@ -186,7 +187,8 @@ static void read_key(struct call *call, struct slice key, void (*finish)(struct 
 }
 
 /* Asks the node for the next page of the range.  `wanted` is how many more items the response can
- * take.  The node does not apply the request's filters, so a filtered read ignores `wanted`. */
+ * take, and limits the page.  If the request has filters, `wanted` is ignored, because the node
+ * returns the items unfiltered and some of them may be dropped afterwards. */
 static void read_page(struct call *call, enum detail detail, uint64_t wanted,
                       void (*finish)(struct call *))
 {
@@ -341,8 +343,8 @@ static void fetch_by_key(struct call *call)
 static void scan_for_batch(struct call *call);
 static void fetch_sorted(struct call *call);
 
-/* Starts a scan of the whole range, to find up to `limit` items that follow range->last in the sort
- * order. */
+/* Starts to collect the next batch of a sorted response.  This scans the whole key range for the
+ * next `limit` items (at most) in sort order after range->last, the item that was sent last. */
 static void begin_batch(struct call *call, uint64_t limit)
 {
     struct range_read *range = call->rpc->read;
@@ -369,10 +371,13 @@ static bool fill_page(struct range_read *range, struct kv_item *next)
     return false;
 }
 
-/* Continues to compute the size of a sorted response, after a scan has produced a batch of sorted
- * items.  The first scan added up the item sizes in key order.  That sum is right only if all items
- * will be sent.  If the request's limit cuts some off (`range->more`), the sum is computed again
- * from the sorted batches, and `range->n_sent` counts the items added so far. */
+/* Continues to compute the size of a sorted response.  Called after each scan of the range, which
+ * produces the next batch of items in sort order.
+ *
+ * The first scan has also added up the sizes of the items, but in key order.  That sum is right if
+ * all items will be sent.  If the request's limit cuts some off (`range->more`), the sort order
+ * decides which items remain.  The sum is then computed again from the sorted batches, and
+ * `range->n_sent` counts the items added so far. */
 static void measure_batch(struct call *call)
 {
     struct range_read *range = call->rpc->read;
@@ -409,10 +414,12 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
             sorter_add(&range->sorter, &item);
 }
 
-/* Reserves memory for the sorter's items, and returns false if the call must fail for lack of
- * memory.  The items cannot all be dropped in the middle of a scan, so the sorter is shrunk instead
- * when memory is short.  If that is not enough, the call may continue only if its response has
- * already begun. */
+/* Reserves memory for the items that the sorter has collected.  Returns false if the call must fail
+ * for lack of memory.
+ *
+ * In the middle of a scan the sorter cannot drop all its items, so if the reservation fails, the
+ * sorter is shrunk to one page.  If the reservation still fails, the call may continue only if its
+ * response has already begun. */
 static bool may_keep_batch(struct call *call, struct range_read *range)
 {
     if (update_reservation(call, range))
@@ -508,8 +515,8 @@ static void begin_measuring(struct call *call)
 }
 
 /* Checks that the requested revision exists, and then starts to compute the size of the response.
- * Without this check, the node would wait for a future revision, but etcd's clients expect an
- * error. */
+ * etcd's clients expect an error if they ask for a future revision.  Without this check, the node
+ * would instead wait until that revision exists. */
 static void check_revision(struct call *call)
 {
     uint64_t revision = (uint64_t)call->rpc->read->request->revision;
@@ -532,9 +539,9 @@ void range_allow_stale(struct call *call)
 {
     call->parameters.consistency = CONSISTENCY_SERIALIZABLE;
     /* An etcd client sees its own writes even in a serializable read, because an etcd member
-     * answers a write only after applying it.  A Holdfast follower may answer before it has applied
-     * the write.  So make the read wait for the latest write that this worker thread has
-     * answered. */
+     * answers a write only after applying it.  But a Holdfast follower may answer a write before it
+     * has applied the write itself.  So make the read wait until this node has applied the latest
+     * write that this worker thread has answered. */
     if (call_node(call)->leader != 0)
         call->parameters.min_revision = call->worker->written_revision;
 }

@@ -47,8 +47,8 @@ struct range_read {
     uint64_t n, bytes;
     /* True if the request's limit has cut off further items. */
     bool more;
-    /* The revision to report in the response's header.  It is set only if the caller did not choose
-     * a position in the history to read at, but left the field `view` zero. */
+    /* The revision to report in the response's header.  It is set only if the caller left the field
+     * `view` zero, and so did not fix the point in the history at which the range is read. */
     uint64_t revision;
 
     /* The current page, which holds the next `n_items` items of the response.  Read them with
@@ -63,8 +63,8 @@ struct range_read {
 
     /* ---- Fields that only range_read.c uses */
     void (*done)(struct call *call);
-    /* The buffer behind `items`, unless range_measure_known has set `items` to the caller's
-     * bytes. */
+    /* The buffer that `items` points into.  After range_measure_known, `items` points to the
+     * caller's bytes instead. */
     struct kv_page page;
     /* Holds the item that was sent last.  The next page continues after that item. */
     struct kv_page last;
@@ -80,8 +80,8 @@ struct range_read {
 void range_allow_stale(struct call *call);
 
 /* Computes the number and the encoded size of the items in the range, and then calls `done`.  The
- * caller sets `request`, `keys` and optionally `view`, and leaves the other fields of `range`
- * zero. */
+ * caller sets range->request and range->keys, and may set range->view, the point in the history to
+ * read at.  The other fields must be zero. */
 void range_measure(struct call *call, struct range_read *range, void (*done)(struct call *));
 /* Call this instead of range_measure for a single key that a transaction has already read.  `items`
  * holds that key and its value, or is empty if the key does not exist.  The bytes are not
@@ -95,8 +95,8 @@ void range_fetch(struct call *call, struct range_read *range, void (*done)(struc
 void range_page_sent(struct call *call, struct range_read *range);
 /* Frees the current page without sending it, to save memory.  range_fetch can read it again. */
 void range_drop_page(struct call *call, struct range_read *range);
-/* Frees the range's buffers, but does not release their memory reservation (rpc_release).  May be
- * called on any thread. */
+/* Frees the range's buffers.  Their size still counts against the client's memory limit, until
+ * rpc_release or the end of the call.  May be called on any thread. */
 void range_clear(struct range_read *range);
 
 #endif

@@ -1,10 +1,11 @@
-/* response_tree.c - sends a response of etcd's API that is a tree of nested messages.  It first
- * measures the size of each key range in the response, and then sends the response piece by piece.
+/* response_tree.c - sends an etcd API response, which is a tree of nested protobuf messages.  It
+ * first measures the size of each key range in the response, and then sends the response in pieces.
  *
- * Each message in the tree is called a *part*.  The parts are linked in the order in which they are
- * encoded, so a parent precedes its children.  A *piece* is as much of the encoding as can be
- * written without reading more keys from the node.  It begins where the previous piece ended, and
- * ends before the first key that is not in memory. */
+ * A *part* is one message in the tree.  The parts are linked in the order in which they are
+ * encoded, so a parent precedes its children.
+ *
+ * A *piece* is a run of encoded bytes that can be sent without reading more keys from the node.  It
+ * begins where the previous piece ended, and ends before the first key that is not in memory. */
 #include "response_tree.h"
 
 #include "../security/audit_line.h"
@@ -28,10 +29,10 @@ struct response_part {
     struct response_part *parent, *next;
     const ProtobufCFieldDescriptor *field; /* The field of the parent that holds this message. */
     ProtobufCMessage *message;
-    /* The message's size in protobuf, including its range's items and its child messages. */
+    /* The message's size in protobuf, including the keys from `range` and all child messages. */
     uint64_t size;
-    /* The keys that are sent in the message's field `items_field`, or NULL if the message has
-     * none. */
+    /* The keys that are sent in the message's field `items_field`, or NULL if the message contains
+     * no range of keys. */
     struct range_read *range;
     const ProtobufCFieldDescriptor *items_field;
 };
@@ -40,17 +41,18 @@ struct response {
     struct response_part root, *newest;
     Etcd__Header header;
     uint64_t revision;
-    /* While the sizes of the parts are being computed, the part that is being measured.
-     * Afterwards, the first part that has not been sent completely. */
+    /* The response is a tree of protobuf messages, called parts, and is traversed twice.  In the
+     * first pass, which computes the sizes, this is the part being measured.  In the second pass,
+     * it is the first part that has not been sent completely. */
     struct response_part *current;
     /* True if the beginning of `current` has already been sent, in an earlier piece of the
      * response. */
     bool is_open;
     /* True while the node reads the next page of keys for the part `current`. */
     bool fetching;
-    /* Before the response is sent, its ranges are read once to compute its size.  The first page of
-     * a range may be kept from that pass, for sending.  This is the total size of the kept
-     * pages. */
+    /* Before the response is sent, its key ranges are read once to compute its size.  The first
+     * page of keys of each range may stay in memory, so that it need not be read again for sending.
+     * This is the total size of those pages. */
     size_t kept_bytes;
 };
 
@@ -134,8 +136,8 @@ static void open_part(struct encoder *encoder, const struct response_part *part)
     encode_open(encoder, part->field, part->message, part->size);
 }
 
-/* Ends the encoding of the message `part`, unless the next part is its child.  Then ends each
- * enclosing message that has no children left to encode. */
+/* Ends the encoding of the message `part`, and of each enclosing message that has no more children
+ * to encode.  Does nothing if the next message to encode is a child of `part`. */
 static void close_parts(struct encoder *encoder, const struct response_part *part)
 {
     const struct response_part *stays_open = part->next != NULL ? part->next->parent : NULL;
@@ -159,8 +161,8 @@ static void encode_piece(struct encoder *encoder, const void *arg)
     }
 }
 
-/* Frees the pages that encode_piece has written, and advances response->current to the first part
- * that is still incomplete. */
+/* Call after a piece of the response has been sent.  Frees the pages of keys that the piece
+ * contained, and advances response->current to the first message that is not completely sent. */
 static void piece_sent(struct call *call)
 {
     struct response *response = call->rpc->state;
@@ -182,8 +184,9 @@ static void send_piece(struct call *call)
 {
     struct response *response = call->rpc->state;
     response->fetching = false;
-    /* If there is no memory for the output, the stream must wait.  Free the pages of keys
-     * meanwhile; they are fetched again later. */
+    /* If there is no memory for the output, the stream must wait.  Free the keys that were fetched
+     * for the response, so that they hold no memory during the wait.  They are fetched again
+     * later. */
     if (!stream_fits(call, encoded_size(encode_piece, response))) {
         for (struct response_part *part = response->current; part != NULL; part = part->next)
             if (part->range != NULL)
@@ -273,9 +276,10 @@ static void on_measured(struct call *call)
     struct response *response = call->rpc->state;
     struct range_read *range = response->current->range;
     bool has_more = find_unmeasured(response);
-    /* The first page of keys that was read to measure a range is normally kept for sending.  A
-     * transaction may have thousands of ranges, so drop this page if too much is kept already, or
-     * if more ranges follow and the client is over its share of memory. */
+    /* The range has just been read to measure its size.  Its first page of keys is normally kept in
+     * memory for sending.  But a transaction may have thousands of ranges.  So drop the page if too
+     * many bytes are kept already, or if more ranges follow and the client is over its share of
+     * memory. */
     if (response->kept_bytes > RANGE_PAGE_BYTES || (has_more && range->over_share))
         range_drop_page(call, range);
     response->kept_bytes += range->reserved_bytes;
@@ -291,10 +295,10 @@ static void measure_current(struct call *call)
     range_measure(call, response->current->range, on_measured);
 }
 
-/* The transaction's result is stored in call->op, and reading a range for the response will
- * overwrite it.  Before that happens, this function writes the audit log line and copies the
- * response's items out of the result.  Returns false if the copies exceed the client's memory
- * limit. */
+/* Saves the result of an etcd transaction before it is overwritten.  The result is in call->op,
+ * which is reused when a range of keys is read for the response.  So this function writes the audit
+ * log line now, and copies the response's items out of the result.  Returns false if the copies
+ * exceed the client's memory limit. */
 static bool save_write_result(struct call *call)
 {
     struct response *response = call->rpc->state;

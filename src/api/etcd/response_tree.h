@@ -23,23 +23,26 @@
 
 struct response_part;
 
-/* Starts a response whose outermost message is `message`, and returns the root of the tree of
- * messages.  This overwrites rpc->state.  `revision` goes into the response's header.  If
- * `revision` is 0, the header gets the revision at which the key range attached to the root is
- * read. */
+/* Starts a response whose outermost message is `message`, and returns the root of its tree of
+ * messages.  Overwrites `call->rpc->state`.
+ *
+ * `revision` goes into the response's header.  Pass 0 to use the revision at which the root's key
+ * range is read; the caller attaches that range afterwards. */
 struct response_part *response_begin(struct call *call, void *message, uint64_t revision);
 /* Adds `message` as a child of `parent`, in the parent's field that etcd.proto calls `field`.  All
  * children of one parent must use the same field.  Add the messages depth first, in the order in
  * which they are to be sent.  `message` is not copied. */
 struct response_part *response_add(struct call *call, struct response_part *parent,
                                    const char *field, void *message);
-/* Attaches a range of keys to the KeyValue field `field` of `part`.  In a RangeResponse, the range
- * also supplies `count` and `more`.  The caller sets up the returned range as range_read.h
- * describes, and may give it items that point into the result of call->op. */
+/* Makes a range of keys the content of the repeated KeyValue field of `part` that is named `field`.
+ * In a RangeResponse, the range also supplies `count` and `more`.
+ *
+ * Returns a zeroed struct range_read, which the caller fills in as range_read.h describes.  Its
+ * items may point into the result of call->op. */
 struct range_read *response_add_range(struct call *call, struct response_part *part,
                                       const char *field);
-/* Computes the size of the response, sends the response, and ends the call.  The call may already
- * have ended when this function returns. */
+/* Computes the size of the response, sends the response, and ends the call.  This may finish before
+ * the function returns, so do not use `call` afterwards. */
 void response_send(struct call *call);
 
 #endif

@@ -51,9 +51,9 @@ void rpc_release(struct call *call, size_t bytes)
 static void free_rpc(struct call *call)
 {
     struct rpc *rpc = call->rpc;
-    /* The timer may be freed only on the worker's thread, although this function can run on any
-     * thread.  That is still safe.  The timer exists only while the call has no request pending at
-     * the node, and such a call is always freed on the worker's thread. */
+    /* This function can run on any thread, but the timer may be freed only on the worker's thread.
+     * The two never conflict.  A call has a timer only while it has no request pending at the node,
+     * and a call without a pending request is always freed on the worker's thread. */
     if (rpc->timer != NULL)
         event_free(rpc->timer);
     if (rpc->clear_state != NULL)
@@ -147,10 +147,12 @@ struct rpc_error rpc_identity_error(const struct call *call)
     return error_of(ERR_UNAUTHENTICATED, NULL);
 }
 
-/* Sends the error response for a failure in the code that etcd's API shares with REST.  etcd's
- * clients take "too many requests" and "no leader" as proof that a write was not applied.  So if
- * the write may have been applied, the error becomes a timeout, which those clients treat as an
- * unknown outcome. */
+/* Turns a failure from the code that etcd's API shares with REST into an etcd error response, and
+ * sends it.
+ *
+ * etcd's clients take "too many requests" and "no leader" as proof that a write was not applied.
+ * So if the write may have been applied, a timeout error is sent instead, which those clients treat
+ * as an unknown outcome. */
 static void fail_with(struct call *call, const struct failure *failure)
 {
     enum err err = failure->outcome == OUTCOME_NOT_APPLIED ? failure->problem->err : ERR_TIMEOUT;
@@ -344,8 +346,9 @@ static void audit_fields(struct audit_line *line, const char *method,
         const void *value = base + field->offset;
         bool repeated = field->label == PROTOBUF_C_LABEL_REPEATED;
         if (field->type == PROTOBUF_C_TYPE_MESSAGE) {
-            /* Lists of messages are skipped.  They are a transaction's operations, which
-             * audit_line.c logs from the compiled command. */
+            /* Log the fields of a nested message, but skip a list of messages.  Such a list holds a
+             * transaction's operations, and audit_line.c logs those separately, from the command
+             * that is built for the transaction. */
             if (!repeated && *(void *const *)value != NULL)
                 audit_fields(line, method, *(void *const *)value);
         } else if (name != NULL && !repeated) {
@@ -419,9 +422,10 @@ static bool requires_leader(const char *hasleader)
     return hasleader != NULL && strcmp(hasleader, "true") == 0;
 }
 
-/* Clients open Watch and LeaseKeepAlive streams long before they send a message on them.  With the
- * header `hasleader`, they expect an error as soon as the leader is lost, even on an unused stream.
- * So the handler must start without waiting for the first message. */
+/* Returns true if the handler for `stream` must start without waiting for the first message.
+ * Clients open Watch and LeaseKeepAlive streams long before they send a message on them.  A client
+ * that sets the header `hasleader` expects an error as soon as the leader is lost, even on a stream
+ * that it has not used yet. */
 bool etcd_starts_early(const struct h2_stream *stream)
 {
     const char *path = grpc_header(stream, ":path");
@@ -444,9 +448,9 @@ static void on_barrier_ended(struct call *call)
     on_election_awaited(call);
 }
 
-/* If an election may still be in progress, waits for its end.  To wait, it submits a linearizable
- * read, which completes only once there is a leader.  The read has a separate timeout, so the
- * request's original timeout is saved in `rpc->state`. */
+/* If a Raft election may still be in progress, waits for it to end.  To wait, the function submits
+ * a linearizable read, which completes only once there is a leader.  That read has its own timeout,
+ * so the request's original timeout is saved in `rpc->state`. */
 static void await_election(struct call *call)
 {
     if (call->node.election_due_ms == 0) {

@@ -49,8 +49,8 @@ struct rpc {
     /* The first decoded message.  NULL if a stream was started before its first message arrived. */
     void *request;
     void *state; /* The handler's own state, usually allocated with rpc_state. */
-    /* If not NULL, this hook frees what `state` points to when the call is freed.  It may run on
-     * any thread. */
+    /* If not NULL, this hook is called when the call is freed, to release the memory that `state`
+     * refers to.  The hook may run on any thread. */
     void (*clear_state)(void *state);
     /* True if the call's write has changed keys.  Any later error is then reported as a timeout, so
      * that the client does not conclude that the write was rejected. */
@@ -65,8 +65,8 @@ struct rpc {
     /* The key range that range_read.c is currently reading for this call. */
     struct range_read *read;
     /* Computing the size of a sorted range may take several scans of its keys (range_read.c).  This
-     * is the deadline for those scans, which all ranges of a transaction share.  It is 0 until the
-     * first range is read. */
+     * is the deadline for those scans.  One deadline covers all ranges of a transaction.  It is 0
+     * until the first range is read. */
     uint64_t measuring_deadline_ms;
     struct rpc_stream *stream; /* The state of a streaming call, or NULL before stream_open. */
 };
@@ -98,9 +98,9 @@ void rpc_release(struct call *call, size_t bytes);
  * page would recurse and block the loop, unless it calls this function between the pages. */
 void rpc_defer(struct call *call, void (*next)(struct call *));
 
-/* Returns true if call->op has failed, after sending the error to the client, which ends the call.
- * A write with fewer than `n_results` results also counts as failed; only a faulty leader can cause
- * that. */
+/* If call->op has failed, sends the error to the client, which ends the call, and returns true.  A
+ * write that returned fewer than `n_results` results also counts as failed.  Only a faulty leader
+ * can return too few. */
 bool rpc_failed(struct call *call, uint32_t n_results);
 
 /* Returns the revision for the header of a response whose request has not read or written any keys.
@@ -114,23 +114,24 @@ Etcd__Header **rpc_header_slot(void *response);
 /* Sends `response` and ends the call.  If the response has no header, it gets a header with the
  * revision of the call's write, or else the node's revision. */
 void rpc_reply(struct call *call, void *response);
-/* Sends the response that `encode` writes, which has `size` bytes in protobuf, and ends the call.
- * Returns false if the node's output buffers have no room.  The call then stays open, and nothing
- * has been sent. */
+/* Sends a response and ends the call.  The callback `encode` writes the response, and `size` is its
+ * size as protobuf.  Returns false if the node's output buffers have no room.  Nothing has been
+ * sent then, and the call stays open. */
 bool rpc_reply_encoded(struct call *call, size_t size, encode_fn *encode, const void *arg);
 /* A completion callback for call->op.  It sends the node's error, or on success a response that has
  * only a header. */
 void rpc_reply_done(struct call *call);
-/* Records the call's status code and duration in the metrics.  Only the first use for a call has an
- * effect. */
+/* Records the call's status code and duration in the metrics.  Does nothing if they have already
+ * been recorded for this call. */
 void rpc_count_end(struct call *call, enum grpc_code code);
 /* Ends the call with this error.  A stream is closed in a later iteration of the event loop. */
 void rpc_fail(struct call *call, struct rpc_error error);
 /* Returns the error that etcd sends to an unauthenticated client.  It depends on whether the
  * request had a client certificate, a token, or no credential at all. */
 struct rpc_error rpc_identity_error(const struct call *call);
-/* Returns the error that the client may see.  If the call has already changed keys, any error
- * becomes a timeout, which etcd's clients treat as an unknown outcome. */
+/* Returns the error to send to the client in place of `error`.  If the call has already changed
+ * keys, the client must not conclude that nothing happened.  So any error then becomes a timeout,
+ * which etcd's clients treat as an unknown outcome. */
 struct rpc_error rpc_public_error(const struct call *call, struct rpc_error error);
 
 #endif

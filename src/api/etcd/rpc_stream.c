@@ -1,10 +1,10 @@
 /* rpc_stream.c - carries the messages of a streaming call, such as Watch or LeaseKeepAlive, over
  * gRPC or the JSON gateway.
  *
- * Each stream has one timer, which runs run_pending.  The stream's callbacks do nothing but start
- * that timer, whether input has arrived, output has drained, the node has completed a request, or
- * an error has occurred.  So the handler never runs recursively, and the stream is never freed
- * while the handler uses it.
+ * A stream's callbacks run when input arrives, output drains, the node completes a request, or an
+ * error occurs.  They never call the stream's handler directly.  They only start the stream's
+ * timer, which then runs run_pending.  So the handler never runs recursively, and the stream is
+ * never freed while the handler uses it.
  *
  * In the JSON gateway, all of the client's messages are in the request's body, and each response is
  * one line of a chunked HTTP response. */
@@ -60,8 +60,8 @@ struct rpc_stream {
      * this field to 0. */
     uint64_t waiting_since_ms;
     struct call_list children;
-    /* `first_taken` is true once stream_receive has returned the stream's first message,
-     * `rpc->request`.  It is true from the start if `rpc->request` is NULL. */
+    /* Holds the message that stream_receive has decoded last.  The next call of stream_receive
+     * clears the arena. */
     struct arena input;
     /* stream_receive returns the call's first message from `rpc->request`.  `first_taken` is true
      * once it has done so, or if there is no such message. */
@@ -71,8 +71,8 @@ struct rpc_stream {
     struct rpc_error error;
 };
 
-/* A timer with a zero timeout lets libevent poll the sockets before the handler runs again.  So a
- * busy stream cannot starve other connections. */
+/* Schedules the stream's handler through a timer with a zero timeout.  libevent polls the sockets
+ * before it fires the timer, so a busy stream cannot starve other connections. */
 void stream_wake(struct call *call)
 {
     if (!call->rpc->stream->woken)
@@ -286,9 +286,10 @@ static void close_soon(struct call *call, struct rpc_error error)
     stream_wake(call);
 }
 
-/* Ends a response in the JSON gateway.  The HTTP status 200 has already been sent, so an error
- * becomes a last line of JSON.  A client that expects a single response might overlook that line,
- * so for such a client the chunked body is also left unterminated. */
+/* Ends a response of etcd's JSON gateway.  The HTTP status 200 has already been sent, so an error
+ * is reported as a last line of JSON.  A client that expects a single message might overlook that
+ * line.  So after an error in a unary call, the chunked body is also left unterminated, which makes
+ * the failure visible at the HTTP level. */
 static void end_json(struct call *call)
 {
     struct rpc_stream *stream = call->rpc->stream;
@@ -347,8 +348,9 @@ static void check_leader(struct call *call)
         close_soon(call, error_of(ERR_NO_LEADER, NULL));
 }
 
-/* Polls for the output memory that the stream is waiting for.  Closes the stream if the wait has
- * lasted longer than the request's timeout. */
+/* Call while the stream is waiting for memory for its output.  Checks whether that memory is
+ * available now, and otherwise schedules another check.  Closes the stream if the wait has lasted
+ * longer than the request's timeout. */
 static void check_memory(struct call *call)
 {
     struct rpc_stream *stream = call->rpc->stream;

@@ -51,9 +51,9 @@ void stream_send(struct call *call, const void *message);
  * callback runs again. */
 bool stream_is_behind(const struct call *call);
 
-/* Returns true if the node has memory for about `size` more bytes of output.  Otherwise the `ready`
- * callback is suspended until there is enough memory.  If that takes longer than the request's
- * timeout, the stream fails. */
+/* Returns true if the node has memory for about `size` more bytes of output.  If it returns false,
+ * the stream's `ready` callback is not called again until that memory is available.  The stream
+ * fails if the wait exceeds the request's timeout. */
 bool stream_fits(struct call *call, size_t size);
 /* Sends the next piece of a message.  The callback `encode` writes the piece.  `message_size` is
  * the protobuf size of the whole message.  Check stream_fits first, and send no other message until

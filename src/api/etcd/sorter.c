@@ -10,8 +10,9 @@
 #include <src/api/etcd/etcd.pb-c.h>
 #include <stdlib.h>
 
-/* The sorter sorts its items and drops the excess when it holds more than 2 * `limit` + SURPLUS of
- * them.  Without the surplus, a limit of 1 would cause a sort for almost every item. */
+/* The sorter collects items until it holds more than 2 * `limit` + SURPLUS of them.  It then sorts
+ * them, and drops those beyond `limit`.  Without SURPLUS, a limit of 1 would cause a sort for
+ * almost every item. */
 enum { SURPLUS = 256 };
 
 static int compare_numbers(uint64_t a, uint64_t b)

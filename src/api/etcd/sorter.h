@@ -14,12 +14,13 @@
 struct sorter {
     /* The caller sets these three fields, and leaves the other fields zero. */
     const Etcd__RangeRequest *request;
-    uint64_t limit; /* The most items in the batch.  Must not be 0. */
-    /* The most bytes in the batch.  A batch always has room for one item, however large. */
+    uint64_t limit; /* The most items that the sorter keeps.  Must not be 0. */
+    /* The limit on the total size of the items that the sorter keeps.  It always keeps at least one
+     * item, however large. */
     size_t bytes_max;
 
-    /* The `n` items that are kept.  After sorter_finish they are in order.  The caller frees
-     * them. */
+    /* The items that sort first among those added so far, and their number.  They are in order only
+     * after sorter_finish.  The caller frees `items`. */
     struct kv_page items;
     uint64_t n;
     /* True once items have been discarded.  `last_at` is then the byte offset in `items` of the
@@ -32,8 +33,8 @@ struct sorter {
  * ascending order. */
 int sorter_compare(const Etcd__RangeRequest *request, const struct kv_item *a,
                    const struct kv_item *b);
-/* Copies the item into `sorter->items`.  Ignores the item if the sorter has already had to discard
- * items, and this one sorts after the last item that was kept. */
+/* Copies the item into `sorter->items`.  If the sorter has already discarded items to stay within
+ * its memory limit, it ignores an item that sorts after the last item kept. */
 void sorter_add(struct sorter *sorter, const struct kv_item *item);
 /* Lowers the memory limit, and discards items that no longer fit.  May be called between two calls
  * of sorter_add. */

@@ -162,13 +162,14 @@ static bool extends_as_far(const struct write *write, const struct write *other)
     return op->end.size == 0 || !covers(other, op->end);
 }
 
-/* Returns true if one request of a transaction puts a key that another request also puts or
- * deletes.  The writes are visited in key order.  Each put is compared with the earlier write whose
- * key range ends highest. */
+/* Returns true if one request of an etcd transaction puts a key that another of its requests puts
+ * or deletes.  The function sorts the writes by their first key.  It then checks each put against
+ * one earlier write of another request: the write whose key range ends last. */
 static bool writes_twice(struct write *writes, size_t n)
 {
-    /* furthest[0] is the earlier write whose key range ends last.  Writes of the same request never
-     * conflict, so furthest[1] keeps the write that ends last among those of all other requests. */
+    /* furthest[0] is the write whose key range ends highest among the writes visited so far.  But a
+     * put cannot conflict with a write of its own request.  So furthest[1] is the write that ends
+     * highest among those that do not belong to the request of furthest[0]. */
     const struct write *furthest[2] = { NULL, NULL };
     qsort(writes, n, sizeof *writes, by_key);
     for (const struct write *write = writes; write < writes + n; write++) {
@@ -186,9 +187,11 @@ static bool writes_twice(struct write *writes, size_t n)
     return false;
 }
 
-/* Returns true if the branch that was just compiled writes a key twice.  The branch's operations
- * begin at index `first` of program->ops.  ends[i] is the index after the last operation that was
- * compiled from the branch's i-th request. */
+/* Returns true if the transaction branch that was just compiled writes a key twice.  The branch's
+ * operations begin at index `first` of program->ops.
+ *
+ * A branch is a list of etcd requests, and one request may compile to several operations.  ends[i]
+ * is the index after the last operation of the i-th request. */
 static bool branch_writes_twice(const struct program *program, size_t first, const size_t *ends)
 {
     struct write *writes = memory_new_array(1 + program->n_ops - first, sizeof *writes);
@@ -314,9 +317,9 @@ static struct response_part *add_message(struct cursor *at, struct response_part
     return response_add(at->call, parent, field, message);
 }
 
-/* Adds the keys that the next operation has read to the response, in `field` of `part`.  `request`
- * gives the filters, order and limit.  `request` is NULL if the read only fetches the previous
- * values (`prev_kv`) for a put or a delete. */
+/* Adds the keys that the operation at->ops[at->next] has read to the response, in `field` of
+ * `part`.  `request` gives the filters, order and limit.  `request` is NULL if the read only
+ * fetches the previous values (`prev_kv`) for a put or a delete. */
 static void add_read(struct cursor *at, struct response_part *part, const char *field,
                      const Etcd__RangeRequest *request)
 {

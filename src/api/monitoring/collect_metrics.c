@@ -99,8 +99,9 @@ static void visit_main(struct call *call)
     }
 }
 
-/* Stores the node's status.  Only the leader knows each member's replication progress, so on the
- * leader this function requests that progress too (OP_INFO), and runs a second time. */
+/* Stores the node's status for the metrics.  Only the leader knows each member's replication
+ * progress.  So on the leader, this function then submits OP_INFO to get that progress, and is
+ * called again with the result. */
 static void on_node_status(struct call *call)
 {
     struct collected *collected = call->ctx;

@@ -51,10 +51,10 @@ static bool fails_health(const struct call *call, const struct obstacle *obstacl
            !(obstacle->is_waiting && call->parameters.serializable);
 }
 
-/* Returns why the node is unhealthy.  The health check has made a test read, whose error is in
- * `call->op.err`.  A reason from the node's status, such as a missing leader, takes precedence over
- * that error, because it explains more.  A node without space for new data still serves reads, but
- * counts as unhealthy. */
+/* Returns why the node is unhealthy.  A reason from the node's status, such as a missing leader,
+ * comes first, because it explains the most.  Next comes the error of the health check's test read,
+ * which is in `call->op.err`.  A node without space for new data counts as unhealthy, although it
+ * still serves reads. */
 static struct fault find_fault(const struct call *call)
 {
     const struct node_status *status = &call->node;
@@ -194,8 +194,9 @@ static const char *check_name(enum check check)
     return strrchr(check_paths[check], '/') + 1;
 }
 
-/* Returns why the check fails, or NULL if it passes.  The check under /livez always passes: a
- * failure would get the node restarted, which does not help a node that is still catching up. */
+/* Returns why the health check `check` fails, or NULL if it passes.  The check under /livez always
+ * passes, because a supervisor would react to a failure by restarting the node.  A restart does not
+ * help a node that is still catching up. */
 static const char *why_failed(const struct call *call, enum check check)
 {
     const struct obstacles *obstacles = &call->node.obstacles;

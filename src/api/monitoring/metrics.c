@@ -1,5 +1,6 @@
-/* metrics.c - the tables of counters, gauges and histograms.  Each row gives one number its names
- * in GET /stats and GET /metrics, and says where struct collected holds the number. */
+/* metrics.c - the tables of counters, gauges and histograms.  Each row describes one metric: its
+ * name in GET /stats, its name in GET /metrics, and the field of struct collected that holds its
+ * value. */
 #include "metrics.h"
 
 #include <holdfast/raft.h>

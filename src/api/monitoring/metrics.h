@@ -76,8 +76,8 @@ extern const struct metric etcd_metrics_table[];
 extern const size_t etcd_metrics_n;
 void etcd_metrics_derive(struct collected *collected);
 
-/* Gathers all numbers into a new struct collected, stores that in call->ctx, and then calls
- * `finish` on the call's thread. */
+/* Gathers the values of all metrics into a new struct collected, and stores that struct in
+ * call->ctx.  Then calls `finish` on the call's thread. */
 void metrics_collect(struct call *call, void (*finish)(struct call *call));
 
 #endif

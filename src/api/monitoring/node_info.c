@@ -221,8 +221,11 @@ static void write_waiting(struct json *out, const struct node_cluster *cluster)
 
 /* Writes the state of this node's links to other nodes.  "receiving" is true while a large message
  * is arriving.  "unreachable" lists the members that this node cannot connect to, and
- * "narrow_links" those that only small packets reach.  If a second cluster claims this cluster's
- * nodes, "newer_cluster_at" or "other_cluster_at" gives its address. */
+ * "narrow_links" those that only small packets reach.
+ *
+ * After a restore or a recovery, a second cluster may have a member address in common with this
+ * one.  Its address is then written as "newer_cluster_at" if it was made from this cluster, and
+ * otherwise as "other_cluster_at". */
 static void write_links(struct json *out, const struct node_cluster *cluster)
 {
     bool receiving = false;
@@ -359,9 +362,9 @@ static void write_space(struct json *out, const struct node_status *status)
     json_close(out, '}');
 }
 
-/* Before a snapshot replaces its data, a node may save the old data in separate folders.  This
- * function reports those folders.  It checks the disk on every request, because the operator may
- * remove them at any time. */
+/* Before a snapshot replaces a node's data, the node may save its old data in separate folders.
+ * This function reports those folders.  It looks for them on disk for every request, because the
+ * operator may remove them at any time. */
 static void write_set_aside(struct json *out, const char *path)
 {
     unsigned states = path != NULL ? set_aside_states(path) : 0;
@@ -465,9 +468,9 @@ static void status_done(struct call *call)
 }
 
 /* The status includes a hash of the whole state ("digest").  A client could use the hash to test
- * guesses about keys that it may not read, so only clients with the backup permission get it.  For
- * other clients, the node denies the request but still fills in the status, and status_done sends
- * the status without the hash. */
+ * guesses about keys that it may not read, so only clients with the backup permission get the hash.
+ * For any other client, the node fails the OP_STATUS request but still fills in its result.
+ * status_done then sends the status without the hash. */
 void info_status(struct call *call)
 {
     if (call->op.credential.kind == CREDENTIAL_TOKEN ||

@@ -1,6 +1,6 @@
-/* stats.c - GET /stats, which sends what this node has counted since it started, as JSON.  Most
- * members come from the table in metrics.c.  Durations are in microseconds, unless their name says
- * otherwise. */
+/* stats.c - handles GET /stats, which returns as JSON what this node has counted since it started.
+ * Most JSON fields come from the table in metrics.c.  Durations are in microseconds, unless the
+ * field's name says otherwise. */
 #include "stats.h"
 
 #include "../call.h"

@@ -1,9 +1,9 @@
 /* survivor_json.c - converts a struct survivor to and from JSON.  A *survivor* is a node that still
- * has the data of an earlier cluster, and finds a different cluster at the addresses of its former
+ * has the data of an old cluster, but finds a new cluster running at the addresses of the old
  * members.
  *
- * The survivor sends this JSON to the other cluster, whose /status then lists it.  `holdfast
- * doctor` reads it from there, and tells the operator how to save the old data. */
+ * The survivor sends this JSON to the new cluster, which then lists the survivor in /status.
+ * `holdfast doctor` reads that list, and tells the operator how to save the old data. */
 #include <holdfast/api.h>
 #include <holdfast/json.h>
 #include <holdfast/json_tree.h>
@@ -65,8 +65,9 @@ bool api_read_survivor(const cJSON *json, struct survivor *out)
     if (name == NULL || !node_name_valid(slice_text(name)))
         return false;
     snprintf(out->name, sizeof out->name, "%s", name);
-    /* In the advice of `holdfast doctor`, backticks mark a command to paste.  The name comes from
-     * another machine, so replace its backticks to keep it from forging such a command. */
+    /* The advice that `holdfast doctor` prints uses backticks to mark commands for the operator to
+     * paste.  This name comes from another machine, so replace any backticks in it.  Otherwise a
+     * malicious name could insert a command into the advice. */
     for (char *c = out->name; *c != '\0'; c++)
         if (*c == '`')
             *c = '\'';

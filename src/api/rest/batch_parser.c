@@ -202,9 +202,9 @@ static bool read_number(struct reading *r, struct kv_op *op)
                            PAGE_KEYS_MAX);
 }
 
-/* Reads the JSON members that turn a pop into a claim.  A claim does not delete the key.  Instead
- * it marks the key as taken, by creating a leased key under the prefix in the member "to".  Call
- * this after read_expiry, which sets op->lease. */
+/* Parses the JSON members that make a pop operation *claim* its key instead of deleting it.  A
+ * claim marks the key as taken by creating a second key, which has a lease.  The member "to" gives
+ * the prefix of that second key.  Call this after read_expiry, which sets op->lease. */
 static bool read_claim(struct reading *r, struct kv_op *op)
 {
     static const char hint[] =

@@ -20,8 +20,9 @@ uint64_t cursor_digest(uint64_t cluster, const struct list_query *query)
 
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         digest = checksum(digest + parts[i].size, parts[i].size > 0 ? parts[i] : slice_of("", 0));
-    /* Mix in the delimiter and the pattern only if either is given.  Older nodes do not know these
-     * parameters, and must compute the same digest for a request that does not use them. */
+    /* Mix in the delimiter and the pattern only if at least one of them is given.  Nodes that run
+     * an older release do not know these parameters.  For a request that does not use them, those
+     * nodes must compute the same digest as this one. */
     if (query->delimiter.size > 0 || query->match.size > 0)
         digest = checksum(checksum(digest + query->delimiter.size, query->delimiter), query->match);
     return digest;

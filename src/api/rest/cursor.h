@@ -12,16 +12,18 @@
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
-/* A cursor is the URL-safe base64 of: a format version (1 byte), the digest of the query (8), the
- * list's revision (8), the last key, and a checksum (8). */
+/* A cursor is the URL-safe base64 of these fields: a format version (1 byte), a checksum of the
+ * query (8 bytes), the list's revision (8 bytes), the last key of the page, and a checksum (8
+ * bytes). */
 enum {
     CURSOR_BYTES_MAX = 1 + 8 + 8 + KEY_SIZE_MAX + 8,
     CURSOR_TEXT_MAX = (CURSOR_BYTES_MAX + 2) / 3 * 4,
 };
 
-/* Returns a checksum that ties a cursor to one list.  It covers the cluster id and the prefix,
- * start, end, delimiter, match and order of `query`.  It leaves out the page size and `keys_only`,
- * which may change between pages. */
+/* Returns a checksum of a list request, so that a pagination cursor is accepted only for the query
+ * that produced it.  The checksum covers the cluster id and the prefix, start, end, delimiter,
+ * match and order of `query`.  It leaves out the page size and `keys_only`, which may change
+ * between pages. */
 uint64_t cursor_digest(uint64_t cluster, const struct list_query *query);
 
 /* Writes the cursor's text to `out`, without a terminating NUL, and returns its length. */
@@ -31,11 +33,12 @@ size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key,
 /* Encodes a cursor and writes it as the JSON member "cursor". */
 void cursor_write(struct json *out, uint64_t digest, uint64_t revision, struct slice last_key);
 
-/* Decodes the cursor `text`.  Copies the last key of the previous page into the buffer `key`,
- * points *after to that copy, and sets *revision to the list's revision.  The buffer needs
- * KEY_SIZE_MAX or text.size bytes, whichever is less.  `digest` is the cursor_digest of the current
- * query.  Returns false, with the error in `problem`, if the cursor is damaged or was made for
- * another query. */
+/* Decodes the pagination cursor `text`.  Sets *revision to the revision at which the list is read.
+ * Copies the last key of the previous page into the buffer `key`, and points *after to that copy.
+ * The buffer needs KEY_SIZE_MAX or text.size bytes, whichever is less.
+ *
+ * `digest` is the hash of the current query, from cursor_digest.  Returns false, with the error in
+ * `problem`, if the cursor is damaged or was made for another query. */
 bool cursor_decode(uint64_t digest, struct slice text, unsigned char *key, struct slice *after,
                    uint64_t *revision, struct problem *problem);
 

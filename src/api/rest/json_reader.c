@@ -131,8 +131,9 @@ bool json_read_object(const struct cJSON *object, const struct json_member_spec 
     if (!cJSON_IsObject(object))
         return problem_invalid(problem, "%sit is %s; it must be an object, as in {...}", where,
                                type_of(object));
-    /* This loop runs at most n + 1 times, however large the object is.  Only n names are valid, so
-     * a further member must be unknown or a duplicate, which ends the loop with an error. */
+    /* This loop runs at most n + 1 times, however large the object is.  Only n member names are
+     * valid.  So after n members, the next one must be unknown or a duplicate, and ends the loop
+     * with an error. */
     for (const cJSON *node = object->child; node != NULL; node = node->next) {
         size_t i = find_spec(specs, n, node->string);
         if (i == n) {

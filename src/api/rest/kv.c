@@ -1,5 +1,5 @@
-/* kv.c - the handlers of /kv for one key (GET, HEAD, PUT, DELETE), for a delete by prefix, and of
- * POST /touch.
+/* kv.c - the handlers that read, write or delete one key under /kv, delete all keys with a prefix,
+ * or restart a key's time to live (POST /touch).
  *
  * Each handler validates the request and submits one read or write to the node.  A callback such as
  * put_done then sends the response. */

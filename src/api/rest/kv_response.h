@@ -19,8 +19,8 @@ void kv_write_item(struct json *out, const struct kv_item *item, bool with_value
  * that a list with ?delimiter= has produced. */
 void kv_write_keys(struct json *out, const char *name, const char *name_b64,
                    const struct kv_page *page, bool only_prefixes);
-/* Answers a GET with the key in call->op.get.item.  If the key has a lease, may first ask the
- * leader for the remaining time to live. */
+/* Answers a GET with the key and value in call->op.get.item.  If the key has a lease, this function
+ * may first ask the leader for the lease's remaining time to live. */
 void kv_reply_item(struct call *call);
 
 #endif

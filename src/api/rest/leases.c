@@ -150,18 +150,20 @@ static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_m
 static void on_renewed(struct call *call)
 {
     const struct keepalive_op *keepalive = &call->op.keepalive;
-    /* If `replayed` is set, the client has retried a lease grant whose first attempt was applied,
-     * and we renewed that lease.  If the renewal failed, the error must not claim that nothing was
-     * applied. */
+    /* If `replayed` is set, the request was not a keepalive.  It was the retry of a lease grant
+     * that had already been applied, and on_granted has tried to renew that lease.  If the renewal
+     * failed, the error must not tell the client that nothing was applied. */
     if (call->replayed && call->op.err != ERR_NO_LEASE)
         call->op.outcome = OUTCOME_UNKNOWN;
     if (!call_op_failed(call))
         reply_ttl(call, call->replayed ? 201 : 200, keepalive->lease, keepalive->ttl_ms);
 }
 
-/* Sends the response to POST /leases.  A retried request gets the lease that its first attempt
- * created, and part of that lease's time has already passed.  But the client counts `ttl_ms` from
- * the retry, so the lease is renewed before the response is sent. */
+/* Sends the response to POST /leases.
+ *
+ * If the request is a retry, it gets the lease that its first attempt created, and part of that
+ * lease's time to live has already passed.  But the client counts `ttl_ms` from the retry.  So for
+ * a retry, the lease is renewed before the response is sent. */
 static void on_granted(struct call *call)
 {
     struct command command;

@@ -60,8 +60,9 @@ static void on_listed(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Checks that the key from the cursor lies within the list's range.  The node checks the client's
- * permissions only for that range, and a forged cursor must not reach keys outside it. */
+/* Checks that the key in the client's pagination cursor lies within the requested key range.  The
+ * node checks the client's permissions only for that range, so a forged cursor must not reach keys
+ * outside it. */
 static bool check_cursor(const struct list_query *query, struct problem *problem)
 {
     unsigned char buf[KEY_SIZE_MAX];

@@ -1,14 +1,15 @@
 /* locks.c - the handlers of /locks, which take, show and release a lock.
  *
- * POST /locks/{lock} grants a new lease, and waits with that lease in the lock's queue
- * (lock_queue.h).  This node renews the lease during the wait.  If the node dies, the lease expires
- * and the queue moves on.  The fencing token is the position in the queue, which is the create
- * revision of the waiter's key.
+ * POST /locks/{lock} grants a new lease, and adds a key with that lease to the lock's queue
+ * (lock_queue.h).  The create revision of this key orders the queue, and is also the lock's fencing
+ * token.  This node renews the lease while the client waits.  If the node dies, the lease expires
+ * and the queue moves on.
  *
  * A request's Idempotency-Key applies to the write that grants the lease.  So all attempts of a
- * retried request share one lease and one position.  Several attempts may run at once, so an
- * attempt never ends the shared lease while the waiter's key is still attached to it.  A client
- * withdraws its request by sending it again without ?wait=. */
+ * retried request share one lease, and one place in the queue.  Several attempts may run at once.
+ * An attempt therefore never ends the lease while the key is still attached to it.
+ *
+ * To leave the queue, a client sends the same request again without ?wait=. */
 #include "locks.h"
 
 #include "../call.h"
@@ -50,8 +51,9 @@ struct lock_request {
     struct lock_waiter waiter;
     struct slice value;
     size_t n_read, n_oldest, oldest_max;
-    /* The first `n_oldest` candidates in the lock's queue, oldest first.  oldest[0] holds the
-     * lock. */
+    /* The `n_oldest` oldest entries of the lock's queue, oldest first.  oldest[0] is the lock's
+     * holder, and the others wait for the lock.  `position` is the create revision of the entry's
+     * key. */
     struct candidate {
         uint64_t position, lease;
     } oldest[];
@@ -74,8 +76,8 @@ static struct lock_request *lock_request_new(struct call *call, size_t oldest_ma
     return lock;
 }
 
-/* Visits one key of the queue, and inserts it into the sorted array lock->oldest if it is among the
- * oldest seen so far. */
+/* Called for each key in the lock's queue.  If the key is among the `oldest_max` oldest seen so
+ * far, inserts it into the sorted array lock->oldest. */
 static void keep_oldest(struct lock_waiter *waiter, const struct kv_item *item)
 {
     struct lock_request *lock = (struct lock_request *)waiter;
@@ -89,8 +91,9 @@ static void keep_oldest(struct lock_waiter *waiter, const struct kv_item *item)
     lock->oldest[i] = (struct candidate){ item->create_revision, lock_key_lease(item->key) };
 }
 
-/* Reads the key and value of the client that holds or awaits the lock with `lease`.  Reads at
- * `revision`, or at the latest revision if `revision` is 0. */
+/* Each client that holds or awaits the lock has a key in the lock's queue.  This function reads the
+ * key of the client whose lease is `lease`, and then calls `finish`.  It reads at `revision`, or at
+ * the latest revision if `revision` is 0. */
 static void read_candidate(struct call *call, uint64_t lease, uint64_t revision,
                            void (*finish)(struct call *))
 {
@@ -129,8 +132,8 @@ static void read_holder(struct call *call)
  * has stored, so that the error can name the holder. */
 static void refuse(struct call *call)
 {
-    /* The request is no longer in the lock's queue.  So if access is denied during the following
-     * reads, there is nothing to clean up. */
+    /* This client no longer waits in the lock's queue.  So if one of the following reads is denied,
+     * there is no queue entry to clean up. */
     call->on_denied = NULL;
     lock_queue_scan(call, keep_oldest, read_holder);
 }
@@ -163,14 +166,15 @@ static void fail(struct call *call)
 
 static void await_retry(struct call *call);
 
-/* Runs when the server stops waiting for a disconnected client to retry its lock request.  Deletes
- * the waiter's key, unless a retry has written the key again.  The lease is not revoked, because a
- * later retry may still use it to take the lock. */
+/* A client that waits for a lock has a key in the lock's queue.  If the client disconnects, the
+ * server waits a while for it to retry.  This function runs when that wait ends, and deletes the
+ * key unless a retry has written it again.  The client's lease is not revoked, because a later
+ * retry may still use it to take the lock. */
 static void dequeue_unless_retried(struct call *call)
 {
-    /* This call waits for the client's retry by watching the waiter's key.  If that watch was
-     * cancelled, the client's connection has only just been closed.  Start the wait again, so that
-     * the client gets the full time to retry. */
+    /* await_retry waits for the client's retry with a watch on the waiter's key.  The server
+     * cancels that watch when it closes the client's old connection, which ends the wait too early.
+     * Start the wait again, so that the client gets the full time to retry. */
     if (call->op.cancelled) {
         await_retry(call);
         return;
@@ -265,10 +269,11 @@ static void grant_lease_if_free(struct call *call)
         grant_lease(call);
 }
 
-/* Called if access is denied at any step of taking the lock.  The client may no longer have the
- * right to clean up, so the node itself removes the waiter's key or lease.  A 403 response tells
- * the client that it needs write access to the lock's prefix, because that permission covers every
- * step. */
+/* Called if access is denied at any step of taking the lock.  The client may lack the permission to
+ * clean up, so the node itself removes the key or the lease that the attempt has created.
+ *
+ * Whichever step failed, a 403 response names write access to the lock's prefix as the missing
+ * permission, because that permission covers all steps. */
 static void on_denied(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -341,9 +346,10 @@ static void reply_state(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Reads the value of each lock candidate in `lock->oldest`, and then sends the response.  Each call
- * starts one get, with this function as its callback.  A single list request with values would be
- * simpler, but would also read unrelated data under the lock's prefix. */
+/* Reads the value that each client in the lock's queue (`lock->oldest`) has stored, and then sends
+ * the response.  Each call of this function starts one read, and is called again as that read's
+ * callback.  A single list request with values would be simpler, but would also read unrelated data
+ * under the lock's prefix. */
 static void read_values(struct call *call)
 {
     struct lock_request *lock = call->ctx;
@@ -395,9 +401,12 @@ static void reply_released(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Runs after the client's key in the lock's queue was read, and deletes that key.  If the key is
- * missing but the request has an idempotency key, an earlier attempt may have released the lock.
- * The delete is then submitted anyway, to get the stored response of that attempt. */
+/* Releases a lock by deleting the client's key from the lock's queue.  Runs after call->op has
+ * tried to read that key.
+ *
+ * If the key is missing, but the request carries an Idempotency-Key, an earlier attempt may have
+ * released the lock already.  The delete is then submitted anyway, so that the client gets the
+ * stored response of that attempt. */
 static void release_if_held(struct call *call)
 {
     if (call->op.err != OK && call->op.err != ERR_KEY_NOT_FOUND)

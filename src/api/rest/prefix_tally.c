@@ -1,12 +1,12 @@
 /* prefix_tally.c - finds the prefixes with the most bytes and keys, in one pass over sorted keys.
  *
  * A prefix here is what two adjacent keys have in common, up to the last separator such as '/' or
- * ':'.  So "/a/b/1", "/a/b/2" and "/a/c" have the prefixes "/a/b/" and "/a/".  They do not have the
- * prefix "/", which would only repeat the sum of "/a/".
+ * ':'.  So "/a/b/1", "/a/b/2" and "/a/c" have the prefixes "/a/b/" and "/a/".  "/" is not counted,
+ * because its totals would be the same as those of "/a/".
  *
- * In sorted order, all keys of a prefix are adjacent.  So only the prefixes of the latest key can
- * still grow, and they are kept on a stack.  When a key arrives that lacks one of them, that prefix
- * is popped and ranked. */
+ * In sorted order, all keys with a given prefix are adjacent.  So only the prefixes of the latest
+ * key can still gain keys.  These prefixes are kept on a stack.  When a new key does not start with
+ * the top prefix, that prefix's totals are final, and it is popped and ranked. */
 #include "prefix_tally.h"
 
 #include <stdlib.h>
@@ -35,12 +35,12 @@ static void rank(struct tally_ranking *ranking, struct slice name, struct tally_
     rows[at] = (struct tally_row){ blob_copy(name), sum, score };
 }
 
-/* Pops the prefixes that are longer than `size` bytes off the stack, because the next key does not
- * share them, and enters them in the rankings.
+/* Call before adding a key that shares a prefix of `size` bytes with the previous key.  The longer
+ * prefixes on the stack can get no more keys, so this function pops them and enters them in the
+ * rankings.
  *
- * Returns the running total from which a new prefix of `size` bytes must start counting.  That is
- * the total before the first key of the last popped prefix or, if nothing was popped, the total
- * before the latest key. */
+ * Returns the value that `tally->total` had before the first key with the shared prefix.  The
+ * caller needs that value if the shared prefix is not on the stack yet. */
 static struct tally_sum close_prefixes(struct prefix_tally *tally, size_t size)
 {
     struct tally_sum before = tally->before_last;

@@ -15,7 +15,9 @@ struct tally_sum {
     uint64_t keys, bytes;
 };
 
-struct tally_ranking { /* The rows with the highest scores so far, in descending order. */
+/* The keys or prefixes with the highest scores so far, in descending order.  A score is a number of
+ * bytes or of keys. */
+struct tally_ranking {
     size_t n;
     struct tally_row {
         struct blob *name; /* A single key if sum.keys is 1, and otherwise a prefix. */
@@ -25,8 +27,8 @@ struct tally_ranking { /* The rows with the highest scores so far, in descending
 };
 
 struct prefix_tally { /* A zeroed struct prefix_tally is a valid empty tally. */
-    /* The length of the prefix that the caller asked for.  All keys share it, so only longer
-     * prefixes are ranked. */
+    /* The length of the prefix whose keys the client asked to tally.  All keys share that prefix,
+     * so only longer prefixes are ranked. */
     size_t base_size;
     struct tally_sum total;
     /* `by_bytes` ranks single keys as well as prefixes.  `by_keys` ranks only prefixes. */
@@ -43,7 +45,8 @@ struct prefix_tally { /* A zeroed struct prefix_tally is a valid empty tally. */
 /* Counts one key, which must sort after all earlier keys.  Returns false, and does not count the
  * key, if the tally already has TALLY_KEYS_MAX keys. */
 bool prefix_tally_add(struct prefix_tally *tally, struct slice key, uint32_t value_size);
-/* Completes the rankings.  Call it once, after the last key. */
+/* Completes the rankings of the prefixes with the most bytes and with the most keys.  Call it once,
+ * after the last key. */
 void prefix_tally_end(struct prefix_tally *tally);
 void prefix_tally_fini(struct prefix_tally *tally);
 

@@ -75,9 +75,10 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     json_init_object(&out);
     json_u64(&out, "revision", call->op.write.result->revision);
     json_u64(&out, "to", result->reverted_to);
-    /* Report `time_ms` only if it belongs to the revision that was restored.  The two can differ in
-     * a retry: the retry gets the stored result of the first attempt, but a relative time such as
-     * "15m" now resolves to a later revision. */
+    /* `time_ms` is the time of the revision that this request resolved, `op.as_of`.  Report it only
+     * if that is the revision that was restored.  In a retry it may not be: the retry gets the
+     * stored result of the first attempt, but a relative time such as "15m" now resolves to a later
+     * revision. */
     if (result->reverted_to == reverting->op.as_of)
         reply_write_time(&out, "time", reverting->time_ms);
     json_u64(&out, "put", result->put);
@@ -145,9 +146,10 @@ static void on_reverted(struct call *call)
 
 /* Submits the revert after its target revision has been looked up.
  *
- * The target may have been compacted.  If the request has an idempotency key, it could still be a
- * retry of a successful revert, and must then get the stored result.  So the revert is submitted
- * anyway, but with NO_SUCH_REVISION as its target, so that it cannot change anything. */
+ * If the target revision has been compacted, the request normally fails.  But a request with an
+ * idempotency key may be a retry of a revert that succeeded, and must then get the stored result.
+ * So that request is submitted anyway.  Its target is set to NO_SUCH_REVISION, so that it cannot
+ * change anything. */
 static void on_target_resolved(struct call *call)
 {
     struct reverting *reverting = call->ctx;

@@ -104,8 +104,8 @@ static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_rel
     op->relation = relation;
     op->value = value->text;
     op->number = aspect == ASPECT_NUMBER ? (uint64_t)value->integer : value->count;
-    /* If no key has the prefix, other comparisons automatically hold.  A comparison of the count
-     * must still be evaluated, with a count of 0. */
+    /* A comparison on a prefix normally holds if no key has the prefix.  A comparison of the number
+     * of keys is the exception: it must be evaluated with a count of 0. */
     if (aspect == ASPECT_COUNT)
         op->holds_if_empty = false;
     return true;

@@ -1,10 +1,13 @@
 /* usage.c - GET /usage reports the prefixes with the most bytes and the most keys.
  *
- * The handler reads the client's permissions.  Then it lists each range that the client may read,
- * without values and all at one revision, and feeds the keys to prefix_tally.c.  These are ordinary
- * lists, so the node authorizes every page, and reads it without holding up other requests.  Keys
- * that the client may not read are never visited, so they affect neither the result nor the limit
- * on the number of keys. */
+ * The handler first reads the client's permissions.  Then it lists each key range that the client
+ * may read, without values and all at one revision.  prefix_tally.c adds up the listed keys.
+ *
+ * The handler uses ordinary list requests.  So the node checks the permissions for every page, and
+ * the scan does not hold up other requests.
+ *
+ * Keys that the client may not read are never visited.  They do not affect the result, and do not
+ * count toward the limit on how many keys one request scans. */
 #include "usage.h"
 
 #include "../call.h"
@@ -114,9 +117,9 @@ static bool advance(struct call *call)
         op_next_page(op);
         return true;
     }
-    /* If the finished range was a single key of the maximum size, the range's end is one byte
-     * longer than a valid key, so a list cannot start there.  Start at the next valid key
-     * instead. */
+    /* The next range starts at `from`, the exclusive end of the finished range.  If that range was
+     * a single key of the maximum size, `from` is one byte too long to be a valid key, and a list
+     * cannot start there.  Start at the next valid key instead. */
     if (from.size > KEY_SIZE_MAX)
         from = slice_prefix_end(slice_of(from.data, KEY_SIZE_MAX), buf);
     op_read_at(op, kv_view_at(op->read.seen_revision));
@@ -141,18 +144,18 @@ static void on_page(struct call *call)
         reply(call, op->read.seen_revision, NULL);
         return;
     }
-    /* The following pages are read at the first page's revision.  The data at that revision never
-     * changes, so these reads need no check with the leader.  They keep the first page's
-     * deadline. */
+    /* Later pages are read at the revision of the first page.  The data at that revision never
+     * changes, so these reads need not contact the leader.  They keep the deadline of the first
+     * read. */
     op->read.consistency = CONSISTENCY_STALE;
     op->read.max_stale_ms = UINT64_MAX;
     op->at_leader = false;
     call_submit_again(call);
 }
 
-/* Sets `usage->rights` from `own`, the list that holds the client's token and roles.  If the list
- * has no token, the client has full access.  The function may take ownership of the list's
- * contents, and then leaves `own` empty. */
+/* Sets `usage->rights` to the client's permissions.  `own` lists the client's token and roles; a
+ * list without a token means full access.  The function may move the contents of `own` into
+ * `usage`, and then leaves `own` empty. */
 static void take_rights(struct usage *usage, struct auth_list *own)
 {
     const struct auth_role *roles[TOKEN_ROLES_MAX] = { auth_root_role() };

@@ -38,7 +38,7 @@ static const char LIST_AGAIN[] = "list the keys again, and watch from that list'
 enum stage {
     STAGE_CHANGES,    /* The stream sends changes as they happen. */
     STAGE_KEYS,       /* With ?initial, the stream first sends the existing keys, page by page. */
-    STAGE_SYNCED,     /* After those keys, one line says "synced", and then changes follow. */
+    STAGE_SYNCED,     /* After the last existing key, the stream sends the line "synced". */
     STAGE_POLL_PARTS, /* A long poll sends the remaining parts of a large revision. */
     STAGE_POLL_SENT   /* The long poll has sent the last part, and only has to end the response. */
 };
@@ -68,8 +68,8 @@ static uint64_t oldest_revision(const struct call *call)
 }
 
 /* Cancels the watch request that is pending in the node, so that the request completes soon even if
- * no key has changed.  At shutdown, its completion callback then ends the stream with a final
- * line. */
+ * no key has changed.  If the server is shutting down, the request's completion callback then sends
+ * the client a final line and ends the response. */
 static void cancel_op(struct call *call)
 {
     atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
@@ -287,9 +287,10 @@ static void begin_stream(struct call *call)
         on_listed(call);
         return;
     }
-    /* The stream must begin with a heartbeat line, which gives the client a position to resume
-     * from.  watch_format_changes ends a partly sent revision with a heartbeat.  So pretend that
-     * the revision before the first change is partly sent. */
+    /* The stream must begin with a heartbeat line, which tells the client from which revision it
+     * can resume.  watch_format_changes writes a heartbeat first if an earlier revision was only
+     * partly sent.  To trigger that heartbeat, mark the revision before the first change as partly
+     * sent. */
     if (call->op.watch.changes.size > 0)
         watching->partial_revision = watch_revision_at(&call->op.watch.changes, 0) - 1;
     on_changes(call);
@@ -337,9 +338,9 @@ static void on_polled(struct call *call)
 
 static void start_watch(struct call *call);
 
-/* Returns true if the client resumes a watch that began before the cluster was rebuilt.  A rebuild
- * gives the cluster a new `timeline` id, because the old revision numbers may now refer to
- * different changes. */
+/* Returns true if the client resumes a watch that began before the cluster was rebuilt from
+ * scratch.  A rebuilt cluster reuses the old revision numbers for different changes.  It has a new
+ * `timeline` id, so that this can be detected. */
 static bool is_on_other_timeline(const struct call *call)
 {
     return call->parameters.timeline != 0 && call->parameters.timeline != call->node.timeline;
@@ -436,8 +437,8 @@ static void set_range(struct call *call)
         list_query_range(&query, buf, &lower, &upper);
     if (match.size > 0)
         pattern_narrow(match, narrowed, &lower, &upper);
-    /* To watch a single key, the exclusive upper bound is the key plus a zero byte.  That byte
-     * needs no copying, because memory_new zeroes the buffer. */
+    /* To watch a single key, the exclusive upper bound is the key followed by a zero byte.  The
+     * code below need not write that byte, because memory_new zeroes the buffer. */
     size_t upper_size = is_key ? upper.size + 1 : upper.size;
     struct watching *watching = memory_new(sizeof *watching + lower.size + upper_size + match.size);
     call->ctx = watching;
@@ -475,9 +476,10 @@ static bool check_parameters(const struct parameters *parameters, struct problem
     return true;
 }
 
-/* Adapts the parameters for a browser's EventSource.  When it reconnects, it repeats its original
- * URL and adds the header Last-Event-ID, as REVISION@TIMELINE.  The watch then continues after that
- * revision.  Returns false if the header is malformed. */
+/* Adapts the watch's parameters for a browser's EventSource.  A reconnecting EventSource repeats
+ * its original URL, and adds the header Last-Event-ID in the form REVISION@TIMELINE.  The watch
+ * then continues after that revision.  (The timeline lets the node detect that the cluster has been
+ * rebuilt since.)  Returns false if the header is malformed. */
 static bool read_last_event_id(struct call *call, struct problem *problem)
 {
     struct parameters *parameters = &call->parameters;

@@ -14,23 +14,25 @@ struct watch_format {
     bool server_sent;
     bool previous;  /* If true, each change includes the value that it replaced. */
     bool keys_only; /* If true, changes are sent without their values. */
-    /* The id of the cluster's history.  The id changes when the cluster is rebuilt.  A client sends
-     * it back when it resumes a watch. */
+    /* The id of the cluster's sequence of revisions.  A cluster that is rebuilt from scratch reuses
+     * the revision numbers, but has a new id.  A client sends the id back when it resumes a
+     * watch. */
     uint64_t timeline;
 };
 
-/* A server-sent event normally has the id REVISION@TIMELINE, which a browser sends back to resume
- * the watch.  If the requested changes were compacted away, the error event has the id below
- * instead.  A browser that reconnects with this id first receives all current keys. */
+/* Each server-sent event carries an id, normally REVISION@TIMELINE, which a browser sends back to
+ * resume the watch.  This special id marks the error event which says that the requested changes
+ * were compacted away.  A browser that reconnects with this id first receives all current keys. */
 #define WATCH_ID_LIST_AGAIN "0"
 
 /* Returns the revision of the change at the byte offset `at` in `changes`, or 0 at the end of the
  * page. */
 uint64_t watch_revision_at(const struct kv_page *changes, size_t at);
 
-/* Formats `changes` as one line per revision.  Revisions before `next_revision` are complete.  If
- * `changes` ends with a part of `next_revision`, the rest follows in a later call.  Between calls,
- * *partial holds the number of the partly sent revision, or 0 if there is none. */
+/* Formats `changes` as one line per revision.  The changes of one revision may be split over
+ * several calls.  `next_revision` is the first revision that is not complete yet: if `changes` ends
+ * with some of its changes, a later call brings the rest.  Between calls, *partial holds the
+ * revision that is only partly sent, or 0 if there is none. */
 struct blob *watch_format_changes(const struct watch_format *format, const struct kv_page *changes,
                                   uint64_t next_revision, uint64_t *partial);
 /* For a watch with ?initial, returns the line that lists one page of the keys that exist at
@@ -41,22 +43,24 @@ struct blob *watch_format_initial(const struct watch_format *format, const struc
  * sent.  With `synced`, the line also says that the listing for ?initial is complete. */
 struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t revision,
                                     bool synced);
-/* Returns the last line of a stream that ends with the error `err`.  `error` is the JSON error
- * object.  A browser is told to reconnect after `retry_after_s` seconds, or after one second if
- * that is 0. */
+/* Returns the last line of a watch stream that ends with the error `err`.  `error` is the JSON
+ * error object.  The line tells a browser to reconnect after `retry_after_s` seconds.  A
+ * `retry_after_s` of 0 means one second. */
 struct blob *watch_format_end(bool server_sent, struct slice error, enum err err,
                               uint64_t retry_after_s);
-/* Initialises `out` with the JSON response to a long poll.  Normally the response covers the
- * revisions before `next_revision`.  The function then returns true, and the text lacks only its
- * closing brace.
+/* Initialises `out` with the JSON response to a long poll.  There are two cases.
  *
- * Returns false if `next_revision` is so large a revision that `changes` holds only its first part.
- * The text then stops inside that revision's array of events, and watch_format_poll_part continues
- * it. */
+ * Normally `changes` holds whole revisions, and the response covers those before `next_revision`.
+ * The function then returns true, and the text lacks only its closing brace.
+ *
+ * If the revision `next_revision` has very many changes, `changes` holds only the first part of
+ * them.  The function then returns false, and the text stops inside that revision's array of
+ * events.  watch_format_poll_part writes the rest. */
 bool watch_format_poll(struct json *out, const struct watch_format *format,
                        const struct kv_page *changes, uint64_t next_revision);
-/* Returns the text that continues a long poll's response where watch_format_poll stopped, with
- * further `changes` of `revision`.  With `is_last`, the text also closes the JSON document. */
+/* Returns the next piece of a long poll's response, after watch_format_poll has stopped in the
+ * middle of the large revision `revision`.  `changes` holds that revision's next changes.  With
+ * `is_last`, the text also closes the JSON document. */
 struct blob *watch_format_poll_part(const struct watch_format *format,
                                     const struct kv_page *changes, uint64_t revision, bool is_last);
 /* Writes the JSON members of one change, such as "type", "key" and "value", into an open object.

@@ -41,9 +41,9 @@
 
 enum {
     FULL_LINE_MAX = 2 * 1024 * 1024,
-    /* When a line has to truncate its keys (AUDIT_SHORT_KEYS), all its keys together get this many
-     * bytes, divided equally among the operations.  Even in the largest transaction, with 10,240
-     * operations, each operation gets 153 bytes. */
+    /* The most bytes that all keys together may take in an audit line with truncated keys
+     * (AUDIT_SHORT_KEYS).  Each operation of the request gets an equal share.  Even in the largest
+     * transaction, with 10,240 operations, a share is 153 bytes. */
     SHARED_KEY_BYTES = 1536 * 1024,
     BRIEF_KEY_BYTES = 128,
     /* An AUDIT_BRIEF line lists at most this many operations of a transaction, or permissions of a
@@ -167,11 +167,12 @@ static void write_range(struct audit_line *line, struct slice start, struct slic
 
 /* ---- Details from the command that the call has submitted */
 
-/* Returns the most keys that write_operation logs for this operation. */
+/* Returns the maximum number of keys that write_operation adds to the audit line for `op`. */
 static size_t count_keys(const struct kv_op *op)
 {
     if (op->type == KV_POP && op->to.size > 0)
-        return 4; /* The audit line can have four keys: "prefix", "to", "claim" and "key". */
+        /* A pop that claims a job logs up to four keys: "prefix", "to", "claim" and "key". */
+        return 4;
     return op->scope == SCOPE_RANGE || op->type == KV_APPEND || op->type == KV_POP ? 2 : 1;
 }
 
@@ -316,8 +317,8 @@ static void write_path(struct audit_line *line, const struct route *route, struc
         audit_bytes(line, "verb", slice_of(slash + 1, rest.size - size - 1));
         rest.size = size;
     }
-    /* The JSON member "token" already identifies the token that the client authenticated with.  So
-     * a {token} in the path is logged as "name". */
+    /* The audit line's field "token" already names the token that the client authenticated with.
+     * So the path parameter {token} is logged in the field "name" instead. */
     audit_bytes(line, strcmp(name, "token") == 0 ? "name" : name, rest);
     line->has_lease = strcmp(name, "lease") == 0;
 }
@@ -377,9 +378,9 @@ static void write_subject(struct audit_line *line, struct call *call)
     write_command(line, call);
 }
 
-/* Starts a line with the time and the node's name.  The time is read from the system clock.  The
- * cached node status also has a time, but that may be outdated if the thread has been idle, or if
- * the call is a long-running stream. */
+/* Starts an audit log line with the time and the node's name.  The time comes from the system
+ * clock, and not from the cached node status.  The cached time may be outdated if the thread has
+ * been idle, or if the call is a long-running stream. */
 static void begin_line(struct json *out, const struct call *call)
 {
     char time[TEXT_TIME_MAX];
@@ -421,8 +422,8 @@ static void compose_line(struct audit_line *line, struct call *call, int status,
     end_line(out);
 }
 
-/* Queues a line that lists every operation.  Returns false if the audit log's queue has no room for
- * it; the caller must then write a brief line. */
+/* Queues an audit log line that lists every operation of the request.  Returns false if the audit
+ * log's queue has no room for the line.  The caller must then write a brief line instead. */
 static bool write_detailed_line(struct call *call, int status, struct admission *admission)
 {
     struct audit_line line;

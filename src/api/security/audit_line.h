@@ -35,8 +35,8 @@ struct audit_line {
     bool has_lease;
 };
 
-/* Adds a key or a name to the line, as the JSON member `name`.  Truncates `bytes` to the line's
- * limit. */
+/* Adds `bytes`, which is a key or a name, to the audit line as the JSON member `name`.  The text is
+ * truncated to `line->key_bytes_max`. */
 void audit_bytes(struct audit_line *line, const char *name, struct slice bytes);
 /* Adds the JSON member "lease", unless `lease` is 0 or the line already has that member. */
 void audit_lease(struct audit_line *line, uint64_t lease);

@@ -68,9 +68,9 @@ static bool host_is_known(const struct browser_rules *rules, const char *host)
 /* Returns true if the request could be a DNS rebinding attack, so that its Host must be checked. */
 static bool may_be_rebound(const struct browser_headers *headers)
 {
-    /* The request counts as TLS only if the browser itself used TLS.  A proxy may accept plain HTTP
-     * from the browser and still use TLS to reach this node, so also check the forwarded
-     * protocol. */
+    /* TLS prevents DNS rebinding, but only if the browser itself uses TLS.  A proxy may accept
+     * plain HTTP from the browser and still use TLS to reach this node.  So also check which
+     * protocol the proxy says that the browser used. */
     const char *proto = headers->forwarded_proto;
     bool tls = headers->tls && (proto == NULL || strcasecmp(proto, "https") == 0);
     return !tls && (headers->origin != NULL || !headers->is_safe_without_origin);

@@ -5,7 +5,8 @@
 
 #include "../problem.h"
 
-/* What the operator allows web pages to do.  Each list is separated by commas, and may be "". */
+/* The operator's rules for which web pages may use this node from a browser.  `hosts` and `origins`
+ * are comma-separated lists, and may be "". */
 struct browser_rules {
     const char *own_addr; /* This node's own client address, as host:port. */
     /* The further names that the Host header may have (--allow-host).  A name with a leading dot
@@ -23,16 +24,20 @@ struct browser_headers {
     const char *forwarded_proto;         /* X-Forwarded-Proto, in which a proxy names the scheme. */
     bool reads;                          /* True if the method is GET or HEAD. */
     bool tls;
-    /* True if the Host header needs checking only when the request has an Origin header.  That
-     * applies to etcd's methods, because they use POST, to which browsers always add Origin.  It
-     * also applies to routes that reveal no secrets, and to routes that require a token. */
+    /* True if a request without an Origin header needs no check of its Host header against DNS
+     * rebinding.  That is so in three cases:
+     *   - The request calls etcd's API.  That API uses POST, to which a browser would add Origin.
+     *   - The route reveals no secrets.
+     *   - The route requires a token, which a hostile web page cannot supply. */
     bool is_safe_without_origin;
 };
 
 /* Returns false if the request comes from a web page whose origin is not allowed.  Also returns
- * false if its Host header is unknown to this node, which may indicate a DNS rebinding attack.
- * `problem` is then set to ERR_FORBIDDEN, with a message that names the flag that would allow the
- * request.  Programs such as curl send neither Origin nor Sec-Fetch-Site, so only their Host is
+ * false if the request's Host header is unknown to this node, which may indicate a DNS rebinding
+ * attack.  In both cases, sets `problem` to ERR_FORBIDDEN, and its message names the flag that
+ * would allow the request.
+ *
+ * Programs such as curl send neither Origin nor Sec-Fetch-Site, so only their Host header is
  * checked. */
 bool cross_origin_allows_request(const struct browser_rules *rules,
                                  const struct browser_headers *headers, struct problem *problem);

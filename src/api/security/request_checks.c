@@ -1,14 +1,16 @@
 /* request_checks.c - the checks before every handler: the client's credential, the rate limits, and
  * the permission that the route needs.
  *
- * call_admit parses the credential, but cannot verify it, because only the node has the replicated
- * roles and tokens.  So the credential travels to the node with call->op.  For a route that reads
- * or writes keys, the node verifies it as part of the handler's own request.  For other routes,
- * call_dispatch first sends the node an extra request that only checks the credential.  If the node
- * denies access, `refused` runs.
+ * call_admit parses the credential, but cannot verify it.  Only the node, and not the HTTP layer,
+ * has the replicated roles and tokens.  So the credential travels to the node with call->op.
+ *
+ * For a route that reads or writes keys, the node verifies the credential as part of the handler's
+ * own request.  For other routes, call_dispatch first sends the node an extra request that only
+ * checks the credential.  If the node denies access, the function refused() runs.
  *
  * Requests on the raft port come from other nodes, which the transport has already authenticated.
- * Nothing in a client's request can make it count as such a request. */
+ * A client cannot make its request pass for one from another node, whatever the request
+ * contains. */
 #include "request_checks.h"
 
 #include "../call.h"
@@ -52,9 +54,9 @@ static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const cha
                        "%s; try again in %" PRIu64 " s", what, call->retry_after_s);
 }
 
-/* Fills `problem` for an invalid credential, and returns false.  To slow down guessing, an address
- * with many recent failures gets a 429 instead of a 401.  etcd's API is exempt, because its clients
- * log in again only when they are told that their token is invalid. */
+/* Fills `problem` for an invalid credential, and returns false.  To slow down guessing, a client
+ * address with many recent failures gets the status 429 instead of 401.  Requests to etcd's API are
+ * exempt, because etcd clients log in again only when they are told that their token is invalid. */
 static bool refuse_credential(struct call *call, const char *why, struct problem *problem)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -172,9 +174,9 @@ static bool read_credential(struct call *call, char *why)
                             why);
 }
 
-/* A request may be denied because this node never read its credential, not knowing yet that
- * authentication had been enabled.  In that case, if the request is safe to repeat, this function
- * reads the credential, resubmits `call->op` and returns true. */
+/* A node does not read a request's credential while it believes that authentication is off.  If
+ * authentication has just been enabled, the request is then denied.  In that case, if the request
+ * is safe to repeat, this function reads the credential, resubmits `call->op` and returns true. */
 static bool retry_with_credential(struct call *call)
 {
     struct op *op = &call->op;
@@ -200,9 +202,10 @@ static bool admit_anonymous(struct call *call)
 {
     if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
         return false;
-    /* Although the route allows anonymous clients, a REST request with a wrong token is refused.  A
-     * valid token gets a different response, so an attacker could otherwise use the route to guess
-     * tokens without any limit.  For etcd's Watch, the handler itself refuses a wrong token. */
+    /* A REST request with a wrong token is refused, even though this route allows anonymous
+     * clients.  If it were served as anonymous, an attacker could guess tokens here without any
+     * limit, because the response shows whether a token is valid.  This check skips etcd's Watch,
+     * whose handler refuses a wrong token itself. */
     if (call->dialect == NULL && http_request_header(call->http, "Authorization") != NULL)
         return false;
     call->is_anonymous = true;
@@ -213,8 +216,9 @@ static bool admit_anonymous(struct call *call)
     return true;
 }
 
-/* Returns true if the client's address has recently sent many wrong tokens.  For a locked-out
- * address, call_dispatch verifies each token against the local state before it runs any handler. */
+/* Returns true if the client's address is locked out, because it has recently sent many wrong
+ * tokens.  For a request from such an address, call_dispatch first verifies the token against this
+ * node's state, and only then runs the handler. */
 static bool is_locked_out(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -225,10 +229,10 @@ static bool is_locked_out(struct call *call)
     return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
 }
 
-/* If the credential of an etcd Watch call was denied, checks it again against the latest state, and
- * returns true.  The first check used this node's local state, which may not contain a newly
- * created user yet.  A wrong refusal would be final, because clients do not retry a cancelled
- * watcher. */
+/* Called when the node has denied a call's credential.  If the call is etcd's Watch, starts a
+ * second check against the latest state, and returns true.  The first check used this node's local
+ * state, which may not contain a newly created user yet.  Watch needs this care because clients do
+ * not retry a watcher that was refused. */
 static bool retry_with_latest_state(struct call *call)
 {
     if (call->rpc == NULL || call->route->needs != NEEDS_OPTIONAL || call->op.type != OP_STATUS ||
@@ -258,8 +262,9 @@ static void refused(struct call *call)
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
-    /* A route that allows anonymous clients is normally run again without the identity.  That is
-     * impossible for an etcd handler that has already run, because it has consumed its request. */
+    /* If the credential was refused but the route allows anonymous clients, run the handler again
+     * as an anonymous client.  That is impossible for an etcd handler that has already run, because
+     * it has consumed its request. */
     bool is_decoded = call->rpc != NULL && call->finish != on_authorized;
     if (!is_decoded && admit_anonymous(call))
         call->route->handle(call);
@@ -282,8 +287,8 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     }
     call->refused = refused;
-    /* Ask the node to check the identity even while authentication is off, because authentication
-     * may be enabled during a long call. */
+    /* Mark the request as needing an authenticated client even while authentication is off.  The
+     * mark takes effect if authentication is enabled during a long call. */
     call->op.need.identity = true;
     if (!call_auth_is_enabled(call))
         return true;
@@ -294,10 +299,10 @@ static bool identify(struct call *call, struct problem *problem)
     if (!call_may_omit_credential(call))
         return refuse_anonymous(call, problem);
     call->op.credential.kind = CREDENTIAL_UNCHECKED;
-    /* Count the call as one that is served only because of --optional.  A REST route with
-     * NEEDS_OPTIONAL, such as /health, is not counted, because it never needs a credential.  etcd's
-     * Watch also has NEEDS_OPTIONAL, but is counted, because its watchers would be refused without
-     * --optional. */
+    /* With --optional=auth, the node serves requests without a credential, but counts those that it
+     * would otherwise refuse.  So do not count a REST route that never needs a credential
+     * (NEEDS_OPTIONAL), such as /health.  etcd's Watch also has NEEDS_OPTIONAL, but is counted,
+     * because its handler would refuse the watchers without that flag. */
     if (call->route != NULL && (call->route->needs != NEEDS_OPTIONAL || call->dialect != NULL))
         unprotected_calls_begin(call, PROTECTION_AUTH);
     return true;
@@ -357,8 +362,9 @@ void call_dispatch(struct call *call)
         return;
     }
     call->op.need.areas = areas_of(needs);
-    /* Backups and maintenance are needed most when the cluster has no quorum.  So without a leader,
-     * these two permissions are checked against the local state. */
+    /* Backups and maintenance are needed most when the cluster has no quorum.  So if there is no
+     * leader, the permissions for them are checked against this node's local state, which may be
+     * outdated. */
     if (needs == NEEDS_BACKUP || needs == NEEDS_OPERATE) {
         call_read_available(call, on_authorized);
         return;

@@ -1,8 +1,9 @@
 /* unprotected_calls.c - counts the requests that lack TLS or a credential, and are served only
- * because of --optional.
+ * because the flag --optional allows that.
  *
- * The calls that are still open are counted as well as the total.  A client with a long watch sends
- * no new requests, but it would still break if TLS or a credential became mandatory. */
+ * Besides the total, it counts how many of these requests are still open.  A client with a
+ * long-running watch adds nothing more to the total, but it would still break if TLS or a
+ * credential became mandatory. */
 #include "unprotected_calls.h"
 
 #include "../call.h"

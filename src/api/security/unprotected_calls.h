@@ -1,6 +1,6 @@
-/* unprotected_calls.h - records the requests that lack a protection, such as authentication, and
- * are served only because --optional allows that.  An operator can then see which clients would be
- * refused without the option. */
+/* unprotected_calls.h - records the requests that would normally be refused, for example because
+ * they are not authenticated, but are served because the flag --optional waives that requirement.
+ * An operator can then see which clients would be refused without the flag. */
 #ifndef API_SECURITY_UNPROTECTED_CALLS_H
 #define API_SECURITY_UNPROTECTED_CALLS_H
 
@@ -26,11 +26,12 @@ struct unprotected_calls {
 /* Records that the call is served without TLS or without a credential.  The call counts as open
  * until unprotected_calls_end. */
 void unprotected_calls_begin(struct call *call, enum protection protection);
-/* Stops counting the call as open.  It is safe to call this function twice, or for a call that was
- * never counted. */
+/* Ends what unprotected_calls_begin has started: the call no longer counts as an open call that
+ * lacks TLS or a credential.  It is safe to use this function twice, or on a call that was never
+ * counted. */
 void unprotected_calls_end(struct call *call);
-/* Writes the JSON member "optional" of GET /status.  For each protection (TLS or authentication)
- * that clients may still omit, it reports the number of requests that did so. */
+/* Writes the JSON member "optional" of GET /status.  If the node is set to accept clients without
+ * TLS, or without authentication, the member reports how many requests have come without each. */
 void unprotected_calls_write(struct json *out, const struct call *call);
 
 #endif

@@ -39,12 +39,14 @@ enum { COOKIE_NAME_MAX = 32 };
 /* Writes the cookie's name to `out`, and returns `out`.  The name depends on the web page's origin,
  * so that two web applications neither share nor overwrite each other's cookie.
  *
- * For pages that this node serves itself, a browser sends Origin with a POST but not with a GET.
- * To get the same name for both, the origin of those pages always counts as "". */
+ * Pages that this node serves itself always count as having the origin "".  For those pages a
+ * browser sends the Origin header with a POST but not with a GET, and both requests must get the
+ * same cookie name. */
 static const char *name_for(const struct http_request *request, char out[COOKIE_NAME_MAX])
 {
     const char *origin = http_request_header(request, "Origin");
-    /* Sec-Fetch-Site identifies the node's own pages even if a proxy has changed the Host
+    /* The browser sets Sec-Fetch-Site to "same-origin" for a page that this node has served.
+     * Unlike the comparison of Origin with Host, this works even if a proxy has changed the Host
      * header. */
     const char *site = http_request_header(request, "Sec-Fetch-Site");
     if (origin == NULL || (site != NULL && strcmp(site, "same-origin") == 0) ||

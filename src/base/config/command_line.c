@@ -9,16 +9,16 @@
 #include <stdarg.h>
 #include <string.h>
 
-/* The size of the buffer for a failure message.  It equals the maximum size of a log line, so a
- * longer message would be cut off anyway. */
+/* The size of the buffer for a failure message.  A larger buffer would be useless, because a log
+ * line is cut off at this size. */
 enum { FAILURE_MAX = 4096 };
 
 int command_fail(int status, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    /* Only the server selects JSON logs, so this failure is one of a node's start.  Report it as a
-     * log line, to keep standard error valid JSON. */
+    /* Only `holdfast server` uses JSON logs, so in that case a node has failed to start.  Report
+     * the failure as a log line, so that standard error stays valid JSON. */
     if (log_get_format() == LOG_FORMAT_JSON) {
         char why[FAILURE_MAX];
         vsnprintf(why, sizeof why, format, args);

@@ -186,10 +186,10 @@ static bool is_plain(unsigned char c)
 
 /* Checks 16 bytes at a time with vector instructions, and the remaining bytes one by one.
  *
- * The single test (c ^ 2) <= ' ' finds exactly the control characters, the quote and the non-ASCII
+ * The single test (c ^ 2) <= ' ' is true exactly for control characters, the quote and non-ASCII
  * bytes.  XOR with 2 swaps the quote (0x22) with the space (0x20), and keeps control characters
- * below 0x20.  Non-ASCII bytes pass the test because they are negative as signed numbers.  Only the
- * backslash needs a second comparison. */
+ * below 0x20.  Non-ASCII bytes are negative as signed numbers, so they are less than ' ' too.  Only
+ * the backslash needs a second comparison. */
 size_t json_plain_prefix(const unsigned char *bytes, size_t size)
 {
     signed char __attribute__((vector_size(16))) block;
@@ -252,8 +252,8 @@ static void append_utf8(struct json *json, const unsigned char *from, size_t siz
     append(json, from + run, size - run);
 }
 
-/* Writes the member name, the opening quote, and the first `plain` bytes of `text`, which must need
- * no escaping.  Returns the rest of `text`. */
+/* Starts a JSON string: writes `name`, the opening quote, and the first `plain` bytes of `text`.
+ * Those bytes must not need escaping.  Returns the rest of `text`. */
 static struct slice begin_string(struct json *json, const char *name, struct slice text,
                                  size_t plain)
 {

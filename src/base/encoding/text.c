@@ -179,7 +179,8 @@ bool text_read_duration(struct slice text, uint64_t *ms)
     while (text.size > 0) {
         if (!take_term(&text, ms, &ns))
             return false;
-        /* Leftover nanoseconds are rounded up below, which needs room for one more millisecond. */
+        /* After the loop, any leftover nanoseconds are rounded up to a whole millisecond.  Leave
+         * room for that millisecond, so that the result does not exceed INT64_MAX. */
         uint64_t max_ms = ns > 0 ? INT64_MAX - 1 : INT64_MAX;
         if (*ms > max_ms)
             return false;

@@ -115,8 +115,8 @@ static uint64_t count_deleted(const struct holdfast_result *result)
     return deleted;
 }
 
-/* With HOLDFAST_OP_SET, creates all keys.  With HOLDFAST_OP_DELETE, deletes the keys that the run
- * has written.  Returns the exit status. */
+/* If `type` is HOLDFAST_OP_SET, creates all of the benchmark's keys.  If `type` is
+ * HOLDFAST_OP_DELETE, deletes the keys that the benchmark has written.  Returns the exit status. */
 static int change_keys(struct bench *bench, struct session *session, struct progress *progress,
                        enum holdfast_op_type type)
 {
@@ -173,9 +173,9 @@ static int measure(struct bench *bench, struct session *session, struct progress
     return result->failed > 0 ? COMMAND_NOT_FOUND : COMMAND_OK;
 }
 
-/* Measures, prints the report, and deletes the keys.  The text report comes before the deletion,
- * which may take long.  The JSON report comes after it, because it includes the number of deleted
- * keys. */
+/* Runs the benchmark, prints the report, and deletes the benchmark's keys.  A text report is
+ * printed before the deletion, which may take long.  A JSON report is printed afterwards, because
+ * it includes the number of deleted keys. */
 static int run(struct bench *bench, struct session *session)
 {
     const struct client_flags *flags = &session->flags;
@@ -232,8 +232,10 @@ static int check_plan(struct bench *bench)
 }
 
 /* Refuses to run the benchmark if keys with its prefix already exist, unless --force was given.
- * Returns the exit status.  As a side effect, the call of holdfast_info tells the handle about all
- * members, which later become the endpoints of the benchmark's clients. */
+ * Returns the exit status.
+ *
+ * As a side effect, the call to holdfast_info makes `session->db` learn the addresses of all
+ * members.  The benchmark's clients later connect to those addresses. */
 static int check_prefix(const struct bench *bench, struct session *session)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;

@@ -28,8 +28,8 @@ enum {
     /* The file descriptors that one client needs: for connections to two nodes, and for libcurl's
      * own polling. */
     CLIENT_DESCRIPTORS = 6,
-    /* An upper bound on the bytes of JSON syntax that enclose a batch.  The same bound applies to
-     * each operation in the batch. */
+    /* An upper bound on the bytes of JSON syntax around a batch, and also on the bytes of JSON
+     * syntax that each operation in the batch adds. */
     JSON_OF_BATCH = 64,
     JSON_OF_BYTE = 6, /* One byte of a key can take this many bytes in JSON, as in \u0001. */
 };

@@ -74,8 +74,8 @@ bool demo_interrupted(void);
 /* Reaps the nodes that have exited by themselves or were killed from outside, and prints the end of
  * their logs.  Returns how many there were. */
 unsigned demo_reap(struct demo *demo);
-/* Stops all nodes, and releases what `demo` holds.  A temporary directory is removed if `ok` is
- * true, and any other directory is kept.  Prints which of the two has happened. */
+/* Stops all nodes, and releases what `demo` holds.  Removes the data directory if it is a temporary
+ * one and `ok` is true, and keeps it otherwise.  Prints whether the data was removed or kept. */
 void demo_close(struct demo *demo, bool ok);
 
 /* Returns the status of node `i`, which the caller frees.  Returns NULL if the node is not running,

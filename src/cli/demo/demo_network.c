@@ -30,8 +30,8 @@ struct relay {
     struct demo_network *network;
     /* ends[0] is the connection from the calling node, and ends[1] the one to the called node. */
     struct bufferevent *ends[2];
-    /* The calling node and the called node.  `from` is NULL until the caller's headers have
-     * identified it. */
+    /* `from` opened the connection to `to`.  `from` is NULL until the connection's headers have
+     * identified that node. */
     const struct demo_node *from, *to;
     /* True if one end has closed.  The relay is freed once the other end has been sent the
      * remaining bytes. */
@@ -76,9 +76,10 @@ static bool contains(struct evbuffer *input, const char *text)
 }
 
 /* Returns the demo node that opened this connection, according to the Raft-Addr header in `input`.
- * Returns NULL if more bytes are needed.  For a connection from outside the demo, returns the
- * destination node.  That keeps the connection open, because the demo never cuts a node off from
- * itself. */
+ * Returns NULL if more bytes are needed.
+ *
+ * A connection from outside the demo is attributed to the node that it leads to.  The demo never
+ * cuts a node off from itself, so a simulated partition never closes that connection. */
 static const struct demo_node *find_caller(const struct relay *relay, struct evbuffer *input)
 {
     const struct demo *demo = relay->network->demo;

@@ -1,12 +1,15 @@
-/* playground.c - the web server for the demo's page.
+/* playground.c - the web server for the demo's page.  It serves the page's files and these routes:
  *
- * It serves the page's files and two routes.  GET /nodes lists the demo's processes.  POST
- * /nodes/{name}/{action} acts on one node, where the action is kill, start, pause, resume, cut or
- * connect.  The last two affect all links of the node, or only one with cut/{peer} and
- * connect/{peer}.
+ *   GET  /nodes                        lists the demo's processes
+ *   POST /nodes/{name}/{action}        kills, starts, pauses or resumes one node; the action
+ *                                      is kill, start, pause or resume
+ *   POST /nodes/{name}/cut             cuts all network links of the node
+ *   POST /nodes/{name}/connect         restores all of its links
+ *   POST /nodes/{name}/cut/{peer}      cuts only its link to {peer}
+ *   POST /nodes/{name}/connect/{peer}  restores only that link
  *
- * The page fetches the Raft state directly from each node, which is why the demo starts the nodes
- * with --allow-origin for this page. */
+ * The page fetches the Raft state directly from each node.  So the demo starts the nodes with
+ * --allow-origin for this page. */
 #include "playground.h"
 
 #include "demo_cluster.h"

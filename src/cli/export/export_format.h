@@ -39,7 +39,9 @@ void export_write_end(struct export_writer *writer, uint64_t revision);
 
 struct export_reader {
     uint64_t line, count; /* The number of the current line, and the number of keys read so far. */
-    bool has_end; /* True if the last line was read, and its count and checksum are right. */
+    /* True if the export's final line has been read, and the key count and checksum in that line
+     * are correct. */
+    bool has_end;
     /* After EXPORT_INVALID, this text says what is wrong with the current line. */
     char why[WHY_MAX];
 

@@ -1,13 +1,13 @@
-/* import_batches.c - writes the keys of an export to a cluster.  Several threads each take the next
- * keys from the file and send them as one transaction.
+/* import_batches.c - writes the keys of an export file to a cluster.  Several threads work in
+ * parallel.  Each takes the next keys from the file, and sends them as one transaction.
  *
- * Each lease in the export is replaced by a new lease.  The new lease starts to run out as soon as
- * it is granted, so it is granted only when its first key is written.  If it expires before its
- * last key is written, the remaining keys get another lease.
+ * Each lease in the export is replaced by a new lease.  A lease starts to run out as soon as it is
+ * granted, so the import grants the new lease only when it writes the lease's first key.  If the
+ * new lease expires before its last key is written, the remaining keys get another lease.
  *
  * A key with a lease may be a lock.  The lock's holder only renews the lease, and would not notice
- * if the key were overwritten.  So the import does not overwrite an existing key if either that key
- * or the imported key expires.
+ * if the key were overwritten.  So the import does not overwrite an existing key if the existing
+ * key or the imported key has a lease.
  *
  * Clients queue for a lock by writing special keys (lock_key.h).  Those keys are not imported,
  * because they would block the queue on behalf of a client that does not exist. */
@@ -222,10 +222,12 @@ static bool fill(struct importer *importer, struct batch *batch)
 
 /* ---- sending */
 
-/* Writes one large key with a put instead of a transaction.  An existing key may be replaced only
- * if neither it nor the new key has a lease, but a put can check only the key's revision.  So look
- * the key up first.  If it may be replaced, the put requires the revision that was found.
- * Otherwise the put requires that the key is absent. */
+/* Imports one large key with a put instead of a transaction.
+ *
+ * An existing key may be overwritten only if neither the existing nor the imported key has a lease.
+ * A put's condition can test only the revision, not the lease, so this function reads the existing
+ * key first.  If that key may be overwritten, the put is conditional on the revision that was read.
+ * Otherwise the put is conditional on the key being absent. */
 static struct holdfast_result *send_put(const struct importer *importer,
                                         const struct holdfast_op *op)
 {
@@ -247,9 +249,9 @@ static struct holdfast_result *send_put(const struct importer *importer,
     return holdfast_put(importer->db, op->key, op->value, &call);
 }
 
-/* Returns true if the batch holds a single oversized key-value pair, which must be sent as a put.
- * The size limit of a transaction covers the key as well as the value, so the largest values would
- * not fit in a transaction. */
+/* Returns true if the batch must be sent as a plain put instead of a transaction.  A batch exceeds
+ * BATCH_BYTES only if it holds a single large key-value pair.  That pair might not fit into a
+ * transaction, whose size limit counts the key as well as the value. */
 static bool needs_put(const struct batch *batch)
 {
     return batch->size > BATCH_BYTES;
@@ -267,9 +269,9 @@ static struct holdfast_result *send_batch(const struct importer *importer,
     return holdfast_txn(importer->db, &txn, importer->call);
 }
 
-/* Writes the `n` keys of the batch from index `first` on, and retries with new leases if one has
- * expired.  The caller holds the mutex, which is released during each write.  Returns the write's
- * result, or NULL if a lease could not be granted. */
+/* Writes `n` keys of the batch, starting at index `first`.  If one of their leases has expired,
+ * retries with new leases.  The caller must hold `importer->mutex`, which this function releases
+ * during each write.  Returns the write's result, or NULL if a lease could not be granted. */
 static struct holdfast_result *write_part(struct importer *importer, struct batch *batch,
                                           size_t first, size_t n)
 {

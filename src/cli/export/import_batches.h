@@ -20,8 +20,9 @@ struct import_plan {
 };
 
 struct import_outcome {
-    /* The number of keys written, of keys skipped, and of leases.  `revision` is the highest
-     * revision of any write.  After a failure, these fields describe the work done before it. */
+    /* The numbers of keys written, keys skipped, and leases granted.  `revision` is the highest
+     * revision of any write.  After a failure, these fields describe the work done up to the
+     * failure. */
     uint64_t keys, skipped, leases, revision;
     /* The first request that failed, or NULL.  The caller frees it. */
     struct holdfast_result *failure;

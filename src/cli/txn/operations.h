@@ -1,5 +1,5 @@
-/* operations.h - parses the words of `holdfast batch` and `holdfast txn`, such as `if a absent then
- * set a 1`, into the comparisons and operations of libholdfast. */
+/* operations.h - parses the arguments of `holdfast batch` and `holdfast txn`, such as `if a absent
+ * then set a 1`, into the comparisons and operations of libholdfast. */
 #ifndef CLI_TXN_OPERATIONS_H
 #define CLI_TXN_OPERATIONS_H
 

@@ -87,9 +87,9 @@ static void resume_output(struct h2_stream *stream)
 
 bool grpc_fits(struct h2_stream *stream, size_t size)
 {
-    /* A short first response always fits, because the fixed amount that each stream counts against
-     * the memory limit (STREAM_COST) covers it.  This lets an applied write report its success even
-     * when the limit is reached. */
+    /* A short first response always fits.  Each stream already counts a fixed amount (STREAM_COST)
+     * against the memory limit, and that amount covers this response.  So a write that was applied
+     * can report its success even when the limit is reached. */
     bool is_short_first_response = !stream->responding && size <= SHORT_RESPONSE_MAX;
     return stream->ended || stream->closed || is_short_first_response ||
            h2_stream_fits(stream, size);

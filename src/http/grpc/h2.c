@@ -31,11 +31,11 @@ enum {
     /* A connection is closed when more frames than this wait to be sent.  That stops a client that
      * sends requests but never reads. */
     FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX,
-    /* Replaces FRAMES_QUEUED_MAX while the client is not reading and the server is at its memory
-     * limit. */
+    /* A connection is closed at this lower number of waiting frames if its client is not reading
+     * and the server has no memory left for that client. */
     REFUSALS_QUEUED_MAX = 16,
-    /* nghttp2's limit on the stream resets that a client may send.  It is high because each
-     * cancelled gRPC call is a reset. */
+    /* The number of stream resets per second that nghttp2 allows a client to send.  The limit is
+     * high because a client sends a reset for each gRPC call that it cancels. */
     RESETS_PER_S = 100 * 1000,
 };
 
@@ -142,8 +142,8 @@ static bool fill_output(struct h2 *h2, struct evbuffer *out)
     return true;
 }
 
-/* If the socket cannot take all the output, this function returns without waiting.  on_written
- * calls it again when the output has drained. */
+/* Writes queued frames until the socket is full, and never waits.  If output remains, on_written
+ * calls this function again once the socket has taken it. */
 void h2_flush(struct connection *connection)
 {
     struct evbuffer *out = bufferevent_get_output(connection->bev);
@@ -259,8 +259,8 @@ void h2_tick(struct connection *connection)
     connection->streaming = !TAILQ_EMPTY(&h2->streams);
     if (connection->streaming)
         h2->last_active_ms = server->now_ms;
-    /* Eviction measures a connection's idle time from `since_ms`.  Use the time of the stream that
-     * has waited longest for the client. */
+    /* When the server looks for idle connections to close, it measures idle time from `since_ms`.
+     * Set it to the start of the longest wait for the client among the streams. */
     connection->since_ms = h2->last_active_ms;
     TAILQ_FOREACH (stream, &h2->streams, link) {
         uint64_t since_ms = h2_stream_tick(stream);

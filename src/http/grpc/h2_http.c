@@ -59,8 +59,8 @@ void h2_http_send_head(struct h2_stream *stream, const struct response *response
     h2_wake(stream->h2);
 }
 
-/* Tells nghttp2 that the stream has more to send.  Call this function before adding the new output,
- * because the function restarts the write timeout only if the output buffer is empty. */
+/* Tells nghttp2 that the stream has more to send.  If the output buffer is empty, this function
+ * also restarts the write timeout.  So call it before adding the new output to the buffer. */
 static void resume_output(struct h2_stream *stream)
 {
     if (evbuffer_get_length(stream->output) == 0)
@@ -122,10 +122,12 @@ static void refuse_request(struct h2_stream *stream, const struct refusal *refus
     h2_http_reply(stream, &error.response, is_head ? slice_of(NULL, 0) : error.body);
 }
 
-/* Refuses a request because the server is at its memory limit.  A 429 response has a body, so a
- * client could keep the stream and its memory alive by granting no flow-control window.  Therefore
- * only the first few refused streams of a connection get a 429.  Later ones are reset, which needs
- * no window. */
+/* Refuses a request because the server is at its memory limit.
+ *
+ * The normal refusal is a 429 response, which has a body.  A client could block that body by
+ * granting no flow-control window, and so keep the stream and its memory alive.  Therefore only the
+ * first few refused streams of a connection get a 429.  Later streams are reset, which flow control
+ * cannot block. */
 static void refuse_memory_limit(struct h2_stream *stream)
 {
     struct refusal refusal;

@@ -49,8 +49,9 @@ struct h2 {
     /* Dispatches the streams in `pending`, and then writes the connection's output. */
     struct event *run_event;
     bool is_scheduled;
-    size_t bytes;      /* The memory that all streams of the connection use, in bytes. */
-    unsigned refusals; /* The number of streams that have `is_over_limit` set. */
+    size_t bytes; /* The memory that all streams of the connection use, in bytes. */
+    /* The number of streams that were refused because of the memory limit (`is_over_limit`). */
+    unsigned refusals;
     /* The last time at which the connection had a stream.  The idle timeout counts from here. */
     uint64_t last_active_ms;
     /* The time at which frames were last added to the connection's output.  The write timeout
@@ -99,13 +100,14 @@ struct h2_stream {
     bool closed; /* True once nghttp2 has closed the stream, or the connection has ended. */
     bool close_reported;
     /* The fields from here to `aborted` are used only for ordinary HTTP requests (h2_http.c). */
-    enum http_method method; /* `method` is 0 until the headers have been validated. */
+    enum http_method method; /* The request's method, or 0 until the headers have been validated. */
     uint64_t content_length; /* UINT64_MAX if the request has no Content-Length. */
     bool body_too_large;
     /* True if the request was refused because of the memory limit.  The stream only has that error
      * left to send. */
     bool is_over_limit;
-    /* True if the response is incomplete.  The stream is reset once its queued output is sent. */
+    /* True if the handler has ended the response before it was complete.  The stream is then reset
+     * once its queued output is sent. */
     bool aborted;
     /* The final status of a gRPC call (grpc.c). */
     enum grpc_code code;

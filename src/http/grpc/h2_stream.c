@@ -1,9 +1,12 @@
 /* h2_stream.c - the parts of an HTTP/2 stream that gRPC calls and ordinary requests share: headers,
  * buffers, memory accounting and timeouts.
  *
- * This file validates headers, because nghttp2's own checks reject what etcdctl sends as
- * `:authority`.  Memory is not bounded by HTTP/2's flow control.  Instead, each stream counts its
- * buffers against the server's memory limit, and a stream that does not fit is refused. */
+ * This file validates headers itself, because nghttp2's checks would reject the `:authority` header
+ * that etcdctl sends.
+ *
+ * The server does not rely on HTTP/2's flow control to bound its memory.  Each stream counts its
+ * buffers against the server's memory limit, and a stream that would exceed the limit is
+ * refused. */
 #include "h2_stream.h"
 
 #include "../connection.h"
@@ -55,9 +58,9 @@ static void count_as(struct h2_stream *stream, size_t bytes)
                             h2->bytes > UNCOUNTED_BYTES ? h2->bytes - UNCOUNTED_BYTES : 0);
 }
 
-/* Estimates the memory that `buffer` holds, and updates *peak.  A message is a single allocation,
- * which is freed only when its last byte is drained.  So the estimate is the largest length since
- * the buffer was last empty. */
+/* Estimates the memory that `buffer` holds, and keeps the estimate in *peak.  The buffer's current
+ * length would be too low, because each message is one allocation that is freed only when its last
+ * byte is drained.  So the estimate is the buffer's largest length since it was last empty. */
 static size_t buffered_in(struct evbuffer *buffer, size_t *peak)
 {
     size_t length = evbuffer_get_length(buffer);
@@ -114,7 +117,8 @@ void h2_stream_free(struct h2_stream *stream)
 void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct slice value)
 {
     size_t size = stream->headers_size + name.size + value.size + strlen(": ");
-    /* The request's headers are already complete, so this is a trailer, which we ignore. */
+    /* If `protocol` is set, the request's headers are already complete.  This header is then a
+     * trailer, which we ignore. */
     if (stream->protocol != NULL)
         return;
     if (slice_equal(name, slice_text("content-type")))
@@ -227,8 +231,9 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
     uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
     uint32_t timeout_ms = sends ? server->config.write_timeout_ms : server->config.body_timeout_ms;
     if (sends && stream->may_pause && !stream->ended) {
-        /* The stream may pause its output, so the write timeout does not apply.  The handler reads
-         * no input while its output is blocked, so restart the body timeout as well. */
+        /* On this stream the client may stop reading for any length of time, so the write timeout
+         * does not apply.  The handler reads no input while its output is blocked, so restart the
+         * timeout for the request body as well. */
         stream->input_ms = server->now_ms;
     } else if (server->now_ms - since_ms > timeout_ms) {
         server->stats.timeouts++;

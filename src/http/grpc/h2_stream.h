@@ -18,9 +18,9 @@ void h2_stream_set_pending(struct h2_stream *stream);
 /* Schedules the connection's `run_event`, which dispatches pending streams and writes the
  * output. */
 void h2_wake(struct h2 *h2);
-/* Both functions update the bytes that the stream counts against the memory limit.  Use
- * h2_stream_count_output after adding output: it also sets `behind` if too much output is
- * queued. */
+/* These two functions update how many of the stream's bytes count against the server's memory
+ * limit.  After adding output, use h2_stream_count_output, which also sets stream->behind if too
+ * much output is queued. */
 void h2_stream_recount(struct h2_stream *stream);
 void h2_stream_count_output(struct h2_stream *stream);
 /* Returns true if the stream may buffer `more` bytes within the memory limit.  To make room, it may

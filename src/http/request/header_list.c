@@ -1,8 +1,9 @@
 /* header_list.c - stores the headers of a request one after the other in a single allocation.
  *
- * Each entry is a struct sizes, the name, a NUL, the value and a NUL.  Most lookups ask for a
- * header that is absent.  The list records which name lengths occur, so that most of those lookups
- * need no search. */
+ * Each entry consists of a `struct sizes`, the name, a NUL, the value and another NUL.
+ *
+ * Most lookups ask for a header that is absent.  The list records which name lengths occur in it,
+ * so a lookup for a name of any other length needs no search. */
 #include "header_list.h"
 
 #include <holdfast/blob.h>

@@ -37,8 +37,8 @@ static bool count_input(struct connection *connection, size_t size, struct refus
 }
 
 /* Counts `added` more bytes of a body against the memory limit.  Once a body exceeds
- * SMALL_BODY_MAX, it reserves its whole Content-Length.  Otherwise many half-received bodies could
- * fill the limit, and none of them could finish. */
+ * SMALL_BODY_MAX, its whole Content-Length is counted at once.  Otherwise many half-received bodies
+ * could fill the limit, and none of them could finish. */
 static bool count_body(struct connection *connection, size_t added, struct refusal *refusal)
 {
     uint64_t announced = connection->body_size + connection->body_left;
@@ -75,10 +75,10 @@ static bool filter_body(struct connection *connection, size_t added, struct refu
     if (!count_body(connection, added, refusal) ||
         (chunked && !scan_chunks(connection, added, refusal)))
         return false;
-    /* Do not let evhttp read while the input ends exactly at the end of a chunk's data.  If it read
-     * at that point, evhttp would move the whole input buffer into the body, even for a chunk of
-     * one byte.  Tiny chunks could then hold a lot of memory that is not counted against the
-     * limit. */
+    /* Do not let evhttp read while the input ends exactly at the end of a chunk's data.  evhttp
+     * would then move the whole input buffer, with all its allocated memory, into the body, even
+     * for a chunk of one byte.  Many tiny chunks could thus hold a lot of memory that is not
+     * counted against the server's memory limit. */
     if (chunked)
         connection_let_evhttp_read(connection, connection->chunks.state != CHUNK_DATA_CR);
     connection->body_left -= MIN(added, connection->body_left);
@@ -105,8 +105,9 @@ static bool pass_head(struct connection *connection, size_t rest, struct refusal
     }
     connection->chunks = (struct chunk_scanner){ 0 };
     connection->body_left = head->content_length;
-    /* Large headers already count against the memory limit, in `buffered`.  Start `body_size` at
-     * that amount, so that the headers stay counted along with the body. */
+    /* If the request's headers are large, their size is in `buffered` and counts against the memory
+     * limit.  Start `body_size` at that size, so that the headers still count while the body
+     * arrives. */
     connection->body_size = connection->buffered;
     connection_set_phase(connection, PHASE_BODY);
     return filter_body(connection, rest, refusal);

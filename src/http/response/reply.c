@@ -59,8 +59,9 @@ static void set_head(struct http_request *request, const struct response *respon
     add_header(ev, "Date", connection->server->date);
     for (size_t i = 0; i < response->n_headers; i++)
         add_header(ev, response->headers[i].name, response->headers[i].value);
-    /* A connection that is not yet trusted (`is_stranger`) gets only one response.  Otherwise
-     * evhttp would parse its pipelined requests outside the time limit of stranger_queue.c. */
+    /* A connection that is not yet trusted (`is_stranger`) is closed after one response.
+     * stranger_queue.c limits the time that the server spends on such connections.  If the
+     * connection stayed open, evhttp would parse its pipelined requests outside that limit. */
     if (connection->is_stranger || connection->closes_for_others || connection->server->stopping)
         connection->head.close = true;
     if (connection->head.close)
@@ -100,9 +101,11 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
     if (connection_unsent(connection) > 0)
         return;
     /* The connection must close after this response, but the client may still be sending.  If we
-     * let evhttp end the response, it would close the socket immediately, and the client would get
-     * a reset and might lose the response.  So leave the request open in evhttp until the
-     * connection is freed.  Only the request's headers still take up memory. */
+     * told evhttp that the response has ended, evhttp would close the socket immediately.  The
+     * client would then get a TCP reset, and might lose the response.  So leave the request open in
+     * evhttp until the connection is freed.
+     *
+     * Of the request, only the headers stay in memory, so count only their size as buffered. */
     if (connection->head.close && !connection->head.is_last_input) {
         size_t head_size = connection->head.size;
         connection_set_buffered(connection, head_size > SMALL_BODY_MAX ? head_size : 0);
@@ -113,7 +116,8 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
         evhttp_send_reply_end(connection->request_to_end);
     else
         connection->evhttp.on_written(bev, connection->evcon);
-    /* evhttp has freed the connection if the client sent "Connection: close". */
+    /* If the client sent "Connection: close", evhttp has just freed the connection.  So look for
+     * the next request only if the connection still exists. */
     if (server->by_fd[fd] != NULL)
         input_filter_next(connection);
 }

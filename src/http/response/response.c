@@ -71,8 +71,8 @@ bool refuse_wants_silence(const struct refusal *refusal, struct slice headers)
            memmem(headers.data, headers.size, type, sizeof type - 1) != NULL;
 }
 
-/* Formats a status line and headers without evhttp, which cannot answer a request before the
- * request is complete. */
+/* Writes a response's status line and headers to `out`.  We cannot use evhttp for this, because
+ * evhttp cannot answer a request that has not fully arrived. */
 static void write_head(struct evbuffer *out, const char *date, const struct response *head)
 {
     require_memory(evbuffer_add_printf(out, "HTTP/1.1 %d %s\r\nDate: %s\r\n", head->status,
@@ -88,8 +88,9 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     struct evbuffer *out = bufferevent_get_output(connection->bev);
     size_t before = evbuffer_get_length(out);
     struct slice unparsed = { 0 };
-    /* The response to a HEAD request must have no body.  A HEAD request never reaches PHASE_BODY,
-     * so only PHASE_HEAD needs the check. */
+    /* The response to a HEAD request must have no body.  Only a connection in PHASE_HEAD (reading
+     * the request line and headers) needs this check, because a HEAD request never reaches
+     * PHASE_BODY. */
     bool is_head = false;
     struct error_response error;
     if (connection->phase == PHASE_HEAD) {

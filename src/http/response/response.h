@@ -46,13 +46,13 @@ bool refusal_overloaded(struct refusal *refusal, const struct http_server *serve
  * sent yet. */
 void refuse_describe(const struct connection *connection, const struct refusal *refusal,
                      struct error_response *out);
-/* Returns true if a refused request should get no response, only a closed connection or stream.
- * That applies to temporary errors (408, 429) for a browser's EventSource, which reconnects after a
- * close but gives up for good on any status other than 200.  `headers` is any text that includes
- * the value of the request's Accept header.
+/* Returns true if the server should refuse the request by closing its connection or stream, without
+ * a response.  `headers` is any text that includes the value of the request's Accept header.
  *
- * The server cannot send the error as an event with status 200 instead, because that needs the CORS
- * headers, which only the handler knows. */
+ * This applies if the error is temporary (408 or 429) and the client is a browser's EventSource.
+ * An EventSource reconnects after a close, but gives up for good on any status other than 200.
+ * Sending the error as an event with status 200 is not possible here, because that response would
+ * need CORS headers, which only the request's handler knows. */
 bool refuse_wants_silence(const struct refusal *refusal, struct slice headers);
 /* Answers the current HTTP/1 request with an error and closes the connection.  Use it for a request
  * that evhttp has not yet passed to us. */

@@ -1,9 +1,11 @@
-/* blocked_links.c - works out from the members' reports which members could replicate entries to a
- * majority, when some links are blocked: they carry small messages but lose large ones.
+/* blocked_links.c - works out which members could replicate entries to a majority while some
+ * network links are blocked.  A blocked link carries small messages but loses large ones.  Each
+ * member reports its own blocked links.
  *
- * A link counts as working until a large message has stalled on it.  So if all links are blocked,
- * each member may become leader once and then discover its own blocked links.  After that all
- * members know of the problem, and the leadership stops moving. */
+ * A link counts as working until a large message has stalled on it, so a member may discover its
+ * blocked links only after it has become leader.  If all links are blocked, leadership may
+ * therefore pass to each member once.  After that, no member looks like a better leader, and
+ * leadership stays where it is. */
 #include "blocked_links.h"
 
 #include "../membership/configs.h"
@@ -14,8 +16,9 @@
 
 #include <inttypes.h>
 
-/* When a large message stalls, the transport reconnects, and that usually helps.  So a link counts
- * as blocked only after large messages have stalled for a whole commit timeout. */
+/* When a large message stalls on a link, the transport reconnects, which usually clears the stall.
+ * So a link counts as blocked only after large messages have stalled for longer than
+ * raft_commit_timeout. */
 bool blocked_links_update(struct node *node)
 {
     bool has_any = false;
@@ -55,7 +58,7 @@ bool blocked_between(const struct node *node, raft_id a, raft_id b)
     return is_blocked_at(node, a, b) || is_blocked_at(node, b, a);
 }
 
-/* Whether the member `asker` has recently heard from the member `id`. */
+/* Returns true if the member `asker` has recently heard from the member `id`. */
 static bool answers(const struct node *node, raft_id asker, raft_id id)
 {
     const struct member_report *report = report_of(node, asker);

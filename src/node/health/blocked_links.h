@@ -1,11 +1,12 @@
 /* blocked_links.h - finds network links that carry heartbeats, but no entries.
  *
  * A link is *blocked* if small messages arrive and large ones do not, for example because of a
- * wrong MTU.  The transport detects this from the peer's confirmations of received bytes.  The peer
- * sends those without using its disk, so a hung disk is never mistaken for a blocked link.
+ * wrong MTU.  The transport notices this because the peer stops confirming the bytes that are sent
+ * to it.  The peer needs no disk access to confirm them, so a hung disk is never mistaken for a
+ * blocked link.
  *
- * Each member lists its blocked links in its status reports.  Only availability depends on this
- * module, not safety. */
+ * Each member lists its blocked links in its status reports.  A wrong verdict by this module can
+ * hurt availability, but never safety. */
 #ifndef NODE_HEALTH_BLOCKED_LINKS_H
 #define NODE_HEALTH_BLOCKED_LINKS_H
 
@@ -20,9 +21,9 @@ bool blocked_links_update(struct node *node);
 
 /* Whether either of the two members reports its link to the other one as blocked. */
 bool blocked_between(const struct node *node, raft_id a, raft_id b);
-/* Returns true if the member `id` would be unable to commit entries as leader.  That is so if it
- * has a blocked link, and its other links do not reach a majority of members that can store
- * entries. */
+/* Returns true if the member `id` could not commit entries as leader because some of its links are
+ * blocked (they lose large messages).  That is the case if its remaining links reach too few
+ * working members for a majority. */
 bool blocked_from_majority(const struct node *node, raft_id id);
 /* Returns true if this node cannot commit entries because some of its links are blocked (they drop
  * large messages), but another voter could commit them if it were the leader. */

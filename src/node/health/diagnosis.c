@@ -1,6 +1,6 @@
-/* diagnosis.c - compares this node's disk, network and clock with those of a majority of the
- * voters. The verdict changes only after several checks agree, so single outliers have no
- * effect. */
+/* diagnosis.c - decides whether this node's disk, network or clock is much worse than that of a
+ * majority of the voters.  The decision changes only after several checks agree, so single outliers
+ * have no effect. */
 #include "diagnosis.h"
 
 enum {

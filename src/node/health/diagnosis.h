@@ -31,12 +31,13 @@ struct cluster_sample {
 /* Returns the round-trip time within which all->at[member] reaches a majority of the voters.
  * Returns 0 if that is unknown, or if the member alone is a majority. */
 uint32_t diagnosis_majority_us(const struct cluster_sample *all, uint32_t member);
-/* Returns how far this node's wall clock is ahead of the clocks of a majority of the voters.  The
- * result is negative if this node's clock is behind a majority, and 0 if it is neither ahead of nor
- * behind a majority. */
+/* Returns how many milliseconds this node's wall clock is ahead of the clocks of a majority of the
+ * voters.  If it is behind a majority instead, the result is negative.  If it is neither, the
+ * result is 0. */
 int64_t diagnosis_clock_ms(const struct cluster_sample *all);
-/* Returns true if this node's latency `own_us`, for a log write or a round trip, is abnormally
- * high.  For comparison, a majority of the voters needs at most `majority_us`. */
+/* Returns true if this node's latency `own_us` is abnormally high compared with `majority_us`, the
+ * latency that a majority of the voters achieves.  Both are either log write times or round-trip
+ * times. */
 bool diagnosis_is_slow(int64_t own_us, int64_t majority_us);
 /* Returns a bit mask of what is abnormally bad on this node now: its disk, network or clock. The
  * bit numbers are the values of enum degradation. */
@@ -48,8 +49,8 @@ struct degradation_tracker {
     /* The causes for which the node counts as degraded, as a mask with a bit for each enum
      * degradation. */
     uint8_t degraded;
-    /* For each cause, the number of checks in a row that have contradicted the cause's bit in
-     * `degraded`. */
+    /* For each cause, the number of consecutive health checks whose result disagreed with
+     * `degraded`.  The cause's bit in `degraded` flips once this count is high enough. */
     uint32_t checks[DEGRADATIONS];
 };
 

@@ -2,14 +2,15 @@
  * their states.  The Raft core is not involved.
  *
  * In each *round*, the leader asks every node, including itself, for the digest of its state at the
- * leader's last log index.  No node can be far past that index.  Each node replies once it has
- * applied that entry.  A digest that a majority of the voters reports is the *agreed* digest.  The
- * leader sends the agreed digest to the nodes, and each node compares it with its own.
+ * leader's last log index.  (The leader chooses that index because no node can have applied much
+ * more.)  Each node replies once it has applied that entry.  A digest that a majority of the voters
+ * reports is the *agreed* digest.  The leader sends the agreed digest to the nodes, and each node
+ * compares it with its own.
  *
- * The leader itself may be faulty, so a node that sees a mismatch does not take the leader's word.
- * The node stops serving, and asks the other members for their digests.  If a majority, counting
- * the leader, confirms the leader's digest, the node marks itself as diverged.  Otherwise it
- * resumes when a leader sends an agreed digest that matches its own.
+ * A node whose own digest differs stops serving.  But the leader itself may be faulty, so the node
+ * also asks the other members for their digests.  If a majority, counting the leader, confirms the
+ * digest that the leader sent, the node marks itself as diverged.  Otherwise the node resumes
+ * serving once a leader sends an agreed digest that matches the node's own.
  *
  * A diverged node neither serves clients nor leads until it is replaced, even after a restart.  Its
  * digests no longer count, but its Raft vote does.
@@ -33,11 +34,12 @@
 enum {
     /* The state's digest is remembered for this many of the last applied entries. */
     NEWEST_MAX = 1024,
-    /* The digests that peers have most recently asked for are remembered beyond NEWEST_MAX entries.
-     * This is how many are kept. */
+    /* A digest that a peer has asked for is saved separately, so that it is still known when its
+     * entry is no longer among the last NEWEST_MAX.  The node keeps this many of those digests, the
+     * most recent ones. */
     ASKED_MAX = 8,
-    /* After this many election timeouts, the leader compares the members' digests again, even if
-     * the log has not grown. */
+    /* The leader starts a new comparison of the members' digests after this many election timeouts,
+     * even if the log has not grown since the last comparison. */
     ROUND_TIMEOUTS = 10,
 };
 
@@ -53,17 +55,18 @@ struct digests {
     uint32_t n_asked;
     /* The latest digest that a majority of the voters has reported, as far as this node knows. */
     struct digest_sample agreed;
-    /* True if this node was the leader and counted the replies for `agreed` itself.  False if it
-     * only learned `agreed` from the leader. */
+    /* True if this node, as the leader, saw for itself that a majority reported `agreed`.  False if
+     * another node was the leader and only told this node the result. */
     bool counted;
-    /* If the leader sends a digest that differs from this node's own, the node stores it in
-     * `claimed`, and asks the other members to confirm it.  `verification` is the id of that
-     * request, or 0 if there is none. */
+    /* If the leader sends a digest that differs from this node's own, this node stores the leader's
+     * digest in `claimed`.  It then asks the other members whether they have the same digest as the
+     * leader.  `verification` is the id of that request, or 0 if there is none. */
     uint64_t verification;
     struct digest_sample claimed;
 
-    /* In a round of the check, the leader of `round_term` asks all members for their digests at the
-     * log index `index`.  `round` is the request id of the current round. */
+    /* The leader compares the members' digests (checksums of their states) in rounds.  In the
+     * current round, the leader of `round_term` has asked all members for their digests at the log
+     * index `index`.  `round` is the id of that request. */
     uint64_t round;
     raft_term round_term;
     raft_index index;
@@ -75,19 +78,20 @@ struct digests {
     uint64_t due_ms; /* On the leader, when to ask the members for their digests again. */
     /* On the leader, true if a majority has reported the same digest in this round. */
     bool decided;
-    /* On the leader, true if a majority has replied, but no digest has a majority. */
+    /* On the leader, true if a majority of the nodes has reported a digest (a checksum of the
+     * state), but no majority agrees on the same digest. */
     bool undecided;
     bool missed; /* On the leader, true if some member has replied without a digest. */
-    /* Tells the next digest_run that it has work to do.  Set when this node's divergence status
-     * (whether its data differs from the majority's) changes.  On the leader, also set when its own
-     * digest for the current round becomes available. */
+    /* True if the next call of digest_run has work to do.  It is set when this node's verdict on
+     * whether its data differs from the majority's changes.  On the leader, it is also set when the
+     * leader's own digest for the current round becomes available. */
     bool changed;
 };
 
 /* ---- the digests of this node's recent states */
 
-/* Sets *out to the digest that this node's state had after applying the entry `index`.  Returns
- * false if that entry is not applied yet, or if the digest is no longer remembered. */
+/* Sets *out to the digest (hash) of this node's state just after it applied the entry `index`.
+ * Returns false if that entry is not applied yet, or if the digest is no longer remembered. */
 static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
 {
     const struct digests *d = node->digests;
@@ -99,9 +103,9 @@ static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
     return index > 0 && sample->index == index;
 }
 
-/* Saves a digest that the leader has asked for, so that it can later be compared with the
- * majority's digest.  The ring buffer `newest` is not enough, because under load it could overwrite
- * the digest before then. */
+/* Saves this node's state checksum (digest) at `index`, after the leader has asked for it.  The
+ * node later compares the saved digest with the majority's.  It cannot rely on the ring buffer
+ * `newest` for that, because under load the entry there may already be overwritten. */
 static void remember_digest(struct node *node, raft_index index, uint64_t digest)
 {
     struct digests *d = node->digests;
@@ -237,10 +241,12 @@ static void log_agreeing_peer(struct peer *peer, raft_index index)
     peer->digest.logged = false;
 }
 
-/* Sends the leader's digest request to the members.  The request also carries the result of the
- * latest round of comparison.  With `is_periodic`, it goes to every member that has not yet agreed
- * and been told the result.  Otherwise it is sent only after a round has ended, once to each
- * member, to deliver the result. */
+/* On the leader, asks the members for the digests (checksums) of their states.  Once the current
+ * comparison of the digests has ended, the request also tells each member the result.
+ *
+ * A periodic call (`is_periodic`) sends to every member, except those that need nothing more:
+ * witnesses, members that know that they differ, and members that agree and have been told the
+ * result.  Any other call only delivers the result, to the members that have not been told yet. */
 static void send_requests(struct node *node, bool is_periodic)
 {
     const struct digests *d = node->digests;
@@ -328,9 +334,10 @@ static void count_votes(struct node *node, struct count *count)
     }
 }
 
-/* Ends this round of comparing digests if a majority has reported the same digest.  If the replies
- * disagree, the remaining voters may still form a majority.  So the function concludes that there
- * is no majority only after all voters have replied, or after a timeout. */
+/* Decides the current comparison of the voters' digests (checksums of their state).  If a majority
+ * has reported the same digest, that digest is the agreed one.  Otherwise the missing replies may
+ * still produce a majority.  So the function concludes that there is none only after all voters
+ * have replied, or after a timeout. */
 static void decide(struct node *node)
 {
     struct digests *d = node->digests;
@@ -395,8 +402,8 @@ static void send_reply(struct node *node, raft_id to, uint64_t request, raft_ind
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame)
 {
     struct digests *d = node->digests;
-    /* If the sender is not the leader, it is another follower that wants to cross-check a state
-     * digest from the leader. */
+    /* A request that is not from the leader comes from another follower.  That follower's digest
+     * differs from the one that the leader sent it, so it asks the other members for theirs. */
     if (from != node->leader) {
         send_reply(node, from, frame->request, frame->digest.index);
         return;
@@ -404,12 +411,13 @@ void digest_on_request(struct node *node, raft_id from, const struct frame *fram
     if (frame->digest.term != node->term)
         return;
     if (d->round_term == node->term && frame->request < d->round)
-        return; /* This is a delayed request of an earlier round. */
+        return; /* This digest request was delayed, and the leader has since sent a newer one. */
     d->round_term = node->term;
     d->round = frame->request;
-    /* The leader has sent the digest on which a majority agreed.  Do not let it replace the stored
-     * one while this node has yet to apply the stored digest's entry.  Otherwise a node that always
-     * lags would never get to compare any digest. */
+    /* The leader has sent the digest on which a majority agreed at some log index.  This node can
+     * compare that digest with its own only after applying that index.  So if the previous agreed
+     * digest is still waiting for its comparison, keep it and ignore the new one.  Otherwise a node
+     * that always lags would never compare any digest. */
     if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
         d->agreed = (struct digest_sample){ frame->digest.agreed_index, frame->digest.agreed };
         d->counted = false;

@@ -10,8 +10,8 @@
 #include <holdfast/frame.h>
 #include <holdfast/raft.h>
 
-/* Starts recording the state's digests afresh from the applied index.  Call at startup, and again
- * when a snapshot has replaced the state. */
+/* Forgets the recorded digests (hashes of the state), and starts recording them again from the
+ * applied index.  Call at startup, and again when a snapshot has replaced the state. */
 void digest_start(struct node *node);
 /* Call after each applied entry, to remember the state's digest at that index. */
 void digest_applied(struct node *node);
@@ -20,11 +20,13 @@ void digest_applied(struct node *node);
  * The caller must then fail the pending requests. */
 bool digest_run(struct node *node, uint64_t now_ms);
 uint64_t digest_deadline(const struct node *node);
-/* These two functions handle a peer's FRAME_DIGEST and FRAME_DIGEST_REPLY. */
+/* These two functions handle a peer's request for the digest of this node's state (FRAME_DIGEST),
+ * and a peer's reply to this node's request (FRAME_DIGEST_REPLY). */
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame);
 void digest_on_reply(struct node *node, raft_id from, const struct frame *frame);
-/* Call when this node's committed entry at `index` differs from that of the rest of the cluster.
- * The node then stops serving clients until a majority has confirmed the digest of its state. */
+/* Call when this node's committed entry at `index` differs from the entry that the rest of the
+ * cluster has there.  The node then stops serving clients until a majority has confirmed that the
+ * node's state has the right digest (hash). */
 void digest_contradicted(struct node *node, raft_index index);
 /* Returns the log index at which the digests are currently being compared. */
 raft_index digest_asked(const struct node *node);

@@ -41,18 +41,22 @@ enum {
 };
 _Static_assert((CHECK_MIN_MS * ONSET_CHECKS) == DEGRADED_AFTER_MIN_MS,
                "the option is not rounded up");
-/* A peer's clock difference is capped at this value, so that no sum can overflow. */
+/* The measured difference between a peer's wall clock and ours is capped at this value, so that
+ * arithmetic on it cannot overflow. */
 #define CLOCK_APART_MAX_MS (1ULL << 50)
 
 struct probes {
     /* When this node next checks its health and sends a status report to the other members. */
     uint64_t check_ms;
     uint64_t started_us;
-    /* The value of space_sample.changes when this node last reported its free space. */
+    /* The counter space_sample.changes rises whenever this node's free space changes so much that
+     * it must be reported at once.  This is the counter's value at the last report. */
     uint32_t space_changes;
     /* The leader to which this node has last reported its free space. */
     raft_id space_leader;
-    uint32_t pause_ms;  /* The value of latency_pause_ms in the last report to all members. */
+    /* The longest time for which this node expects to block on its disk (latency_pause_ms), as last
+     * reported to all members. */
+    uint32_t pause_ms;
     enum health health; /* This node's health in the last report to all members. */
     struct timings disk;
     /* The count and the total duration of all log writes, as they were when the disk's latency was
@@ -115,9 +119,12 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     blob_unref(roster);
 }
 
-/* Handles a lost connection to a peer.  If the peer has announced that disk waits may make it
- * silent, this node has lengthened its timeouts.  But a peer that only waits for its disk keeps its
- * connections open, so this peer has really failed, and the timeouts return to normal. */
+/* Handles a lost connection to a peer.
+ *
+ * A peer can announce that it may fall silent while it waits for its disk (`pause_ms`), and this
+ * node then lengthens its timeouts.  But a peer that is only waiting for its disk keeps its
+ * connections open.  A lost connection means a real failure, so this function cancels the longer
+ * timeouts. */
 void probes_peer_lost(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
@@ -125,9 +132,10 @@ void probes_peer_lost(struct node *node, raft_id id)
         return;
     bool has_witness =
         configs_copies(configs_current(node)) < configs_voters(configs_current(node));
-    /* If the cluster has a witness (a voter without data), commits now depend on the witness
-     * instead of the lost peer, and the witness may be far away.  Discard the peer's measured
-     * latencies at once, so that the timeouts adapt to the witness's latencies. */
+    /* If the cluster has a witness (a voter without data), commits may now have to wait for the
+     * witness instead of the lost peer.  The witness may be far away, so the timeouts must adapt to
+     * its latency.  Mark the lost peer's measurements as outdated, so that the timeouts no longer
+     * depend on them. */
     if (has_witness)
         peer->probe.valid_until_ms = 0;
     if (peer->report.pause_ms == 0)
@@ -300,9 +308,12 @@ uint32_t probes_majority_us(const struct node *node, raft_id id)
     return us > 0 ? us : UINT32_MAX;
 }
 
-/* Sends a status report at once if this node's free space or the leader has changed.  A follower
- * reports to the leader, which needs each follower's free space to admit writes.  The leader
- * reports to all followers if a write is waiting for space, to tell them how much to allocate. */
+/* Sends a status report at once if this node's free disk space has changed, or if there is a new
+ * leader.
+ *
+ * A follower reports to the leader, which must know each follower's free space before it accepts
+ * writes.  The leader reports to the followers only while a write is waiting for space.  Its report
+ * tells them how much disk space to allocate. */
 static void report_space(struct node *node)
 {
     struct probes *probes = node->probes;
@@ -341,9 +352,10 @@ void probes_run(struct node *node)
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     probes->check_ms = now_ms + every_ms;
-    /* A node outside the configuration normally sends no status reports.  The exception is a node
-     * that campaigns while it is being removed.  It may have to win the election, and needs the
-     * reports to measure round-trip times for its timeouts. */
+    /* A node outside the configuration normally sends no status reports.  One exception is a node
+     * that campaigns while it is being removed.  The cluster may need that node to win the
+     * election.  The node's timeouts depend on round-trip times, which it measures with the
+     * reports. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
     if (self < 0 && !campaigns && !node->modes.stateless && !node_is_witness(node))
         return;
@@ -357,9 +369,9 @@ void probes_run(struct node *node)
         diagnose(node, (uint32_t)max_u64(degraded_after_ms / every_ms, ONSET_CHECKS));
     }
     report_to_all(node, true);
-    /* A witness (a voter without data) learns the member list from the leader's replies.  If the
-     * leader is missing from that list, the list is outdated, and report_to_all has skipped the
-     * leader.  So send the leader a report separately. */
+    /* report_to_all sends only to the members in this node's configuration.  A witness (a voter
+     * without a log) learns the configuration from the leader's replies, so its copy may be too old
+     * to include the current leader.  In that case, send the leader a report separately. */
     if (node_is_witness(node) && configuration_slot(current, node->leader) < 0)
         send_report(node, node->leader, true);
 }

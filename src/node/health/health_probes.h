@@ -18,8 +18,9 @@ void probes_start(struct node *node);
 /* When they are due, measures this node's latencies and sends its status reports to the other
  * members. */
 void probes_run(struct node *node);
-/* Sends this node's status reports at once if its health has changed, or its estimate of how long
- * it may block on its disk.  Call at the end of the loop iteration, after all reads from disk. */
+/* Sends this node's status report to the other members at once if one of two things has changed:
+ * the node's health, or its estimate of how long it may block on disk reads.  Call this at the end
+ * of each event loop iteration, after all reads from disk. */
 void probes_report_changes(struct node *node);
 uint64_t probes_deadline(const struct node *node);
 void probes_on_report(struct node *node, raft_id from, const struct frame *frame);

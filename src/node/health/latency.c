@@ -1,15 +1,19 @@
 /* latency.c - works out from the members' reports how fast a majority of the cluster writes, and
  * compares this node's disk with that speed.
  *
- * A slow disk is not a fault by itself, because all disks may be equally slow or overloaded.  A
- * disk has *stalled* if a write takes HUNG_MS.  It has also stalled if a majority has committed the
- * write without this node, and this node is taking several times as long as that majority.
+ * A slow disk is not a fault by itself, because all disks may be equally slow or overloaded.  This
+ * node's disk counts as *stalled* in two cases:
+ *   - A write takes HUNG_MS.
+ *   - A majority has already committed a write without this node, and this node is taking
+ *     several times as long for that write.
  *
- * Heartbeats need no disk as long as the files are in the page cache.  If the files are not cached,
- * any read can block the event loop during a *hiccup*, a short stall of the disk.  A blocked node
- * cannot warn its peers.  So a node warns them in advance if it has recently waited for pages, or
- * if its state is larger than memory.  It announces a *pause*, the time for which it may fall
- * silent, and the peers add that pause to their timeouts. */
+ * This file also keeps a *hiccup*, a brief stop of the disk, from causing timeouts.  While the
+ * node's files are in the page cache, heartbeats do not depend on the disk.  Otherwise any read can
+ * block the event loop for the whole hiccup, and a blocked node cannot warn its peers.
+ *
+ * So a node warns them in advance, if it has recently waited for pages or if its state is larger
+ * than memory.  It announces a *pause*, the time for which it may fall silent.  The peers add that
+ * pause to their timeouts. */
 #include "latency.h"
 
 #include "../moving_average.h"
@@ -27,28 +31,31 @@
 #include <string.h>
 
 enum {
-    /* The timeouts grow with the measured write time and round-trip time.  For that purpose, the
-     * measurements are capped at these values. */
+    /* The node's timeouts are derived from the measured log write time and network round-trip time.
+     * Measurements above these limits count as the limit. */
     WRITE_MAX_MS = 5000,
     ROUND_TRIP_MAX_MS = 2000,
     /* If a log write takes this long, this node's disk counts as stalled, even if the other members
      * are slow too. */
     HUNG_MS = 2 * WRITE_MAX_MS,
-    /* This node's disk counts as stalled if a write that is already committed is still pending here
-     * after this many times the majority's write time. */
+    /* This node's disk counts as stalled if an entry is already committed, but this node's own
+     * write of it has been pending for STALL_TIMES times as long as a majority needs for a
+     * write. */
     STALL_TIMES = 4,
     /* A disk counts as stalled only after this many election timeouts.  If the disk pauses for less
      * time, waiting for it costs less than changing the leader. */
     STALL_MIN_TIMEOUTS = 3,
-    /* A client request is allowed this many times the duration of one commit.  That leaves time for
-     * an election, for the writes queued before the request, and for the request's own commit. */
+    /* The timeout for a client request is the duration of one commit, multiplied by this factor.
+     * That leaves time for an election, for the writes queued before the request, and for the
+     * request's own commit. */
     REQUEST_TIMES = 8,
-    /* A node tells its peers for how long a disk stall might silence it.  The estimate is its
-     * recent wait time for the disk, multiplied by this factor, because a brief stall lasts far
-     * longer than an ordinary read. */
+    /* A node tells its peers how long a disk stall might keep it from sending messages.  It
+     * estimates that time as its recent waits for the disk, multiplied by this factor.  The factor
+     * is large because even a brief stall lasts far longer than an ordinary read. */
     HICCUP_TIMES = 100,
-    /* The cap on the silence that a node announces to its peers based on HICCUP_TIMES.  A long wait
-     * for the disk can raise the announced time above this cap (see PEAK_WAIT_TIMES). */
+    /* A node tells its peers how long a disk stall might keep it silent.  This caps the estimate of
+     * that time that is computed with HICCUP_TIMES.  The separate estimate from PEAK_WAIT_TIMES may
+     * be higher. */
     HICCUP_MS = 700,
     /* A node tells its peers how long it may fall silent while it waits for its disk.  It announces
      * at least PEAK_WAIT_TIMES times its longest recent wait, but never more than PAUSE_MAX_MS. */
@@ -64,13 +71,16 @@ struct latency {
     uint64_t peak_write_ms;
     /* The longest time that one loop iteration has recently waited for the disk. */
     uint64_t peak_wait_us;
-    /* The time spent waiting for the disk that is too old to count.  The recent waits are
-     * latency_page_wait_us minus this value. */
+    /* latency_page_wait_us returns the total time that the event loop has ever waited for the disk.
+     * This is the part of that total that is too old to count.  The difference is the recent
+     * waiting time. */
     uint64_t forgotten_us;
-    /* When decay() next reduces the two peak values above, and the total of the recent disk
-     * waits. */
+    /* When decay() runs next.  It reduces `peak_write_ms`, `peak_wait_us` and the total of the
+     * recent disk waits, so that old measurements fade. */
     uint64_t decay_ms;
-    uint64_t waited_us; /* The value of latency_page_wait_us in the previous iteration. */
+    /* The event loop's total wait for disk pages (latency_page_wait_us), as of the previous loop
+     * iteration. */
+    uint64_t waited_us;
 };
 
 void latency_start(struct node *node)
@@ -110,10 +120,11 @@ uint32_t latency_pause_ms(const struct node *node)
     return (uint32_t)min_u64(ms - ms % PAUSE_STEP_MS, PAUSE_MAX_MS);
 }
 
-/* A node can announce that it may be silent for a while, because it is waiting for its disk.
- * Returns the time to add to this node's timeouts for such pauses.  A follower adds the leader's
- * pause.  The leader adds the longest pause of any member.  That includes its own pause, during
- * which it processes no replies. */
+/* Returns the time to add to this node's timeouts, to allow for nodes that fall silent while they
+ * wait for their disks.  Each node announces how long it may pause.
+ *
+ * A follower allows for the leader's pause.  The leader allows for the longest pause of any member.
+ * That includes its own, because it processes no replies while it pauses. */
 static uint32_t awaited_pause_ms(const struct node *node)
 {
     bool leads = node->role == RAFT_LEADER;
@@ -143,9 +154,10 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
             writes[i] = trips[i] = UNKNOWN;
         }
     }
-    /* Raise each witness's round-trip time to that of the most distant voter.  A witness (a voter
-     * without data) that is nearby would otherwise make the timeouts so short that a distant node
-     * with data always looks late. */
+    /* The timeouts are derived from the round-trip time to a majority.  If a nearby witness (a
+     * voter without data) completed that majority, the timeouts would be so short that a distant
+     * node with data would always look late.  So treat each witness as being as far away as the
+     * most distant voter. */
     for (uint32_t i = 0; i < members->n; i++) {
         if (!members->at[i].witness)
             continue;
@@ -184,8 +196,8 @@ static uint64_t tolerated_ms(const struct node *node, uint64_t majority_ms)
 {
     uint64_t ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
                           STALL_TIMES * majority_ms);
-    /* If the state is larger than memory, the writer thread may also have to read pages from
-     * disk. */
+    /* Allow more time if the state is larger than memory, because a log write may then have to read
+     * pages from the disk first. */
     return node->state->exceeds_memory ? ms + PAUSE_MAX_MS : ms;
 }
 
@@ -203,9 +215,9 @@ static void check_disk(struct node *node, uint64_t now_ms)
 {
     struct pending_write oldest = log_writer_oldest(node, now_ms);
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
-    /* If this node's oldest pending log write is not committed yet, no majority has stored it
-     * either.  So a majority needs at least `age_ms` for a write, even if the peers last reported
-     * shorter times. */
+    /* This node's oldest pending log write has already taken `age_ms`.  If its entries are not
+     * committed yet, no majority has stored them in that time either.  So count `age_ms` as a write
+     * time of the majority, even if the peers last reported shorter times. */
     if (!committed)
         update_peak(node->latency, oldest.age_ms);
     uint64_t limit_ms = tolerated_ms(node, node->latency->peak_write_ms);

@@ -13,10 +13,10 @@ void latency_start(struct node *node);
  */
 void latency_run(struct node *node);
 
-/* Returns the duration within which a majority of the voters completed their latest log writes. */
+/* Returns how long a majority of the voters has recently needed for a log write. */
 uint32_t latency_majority_write_ms(const struct node *node);
-/* Returns true if `write_ms` is at least half of the time after which a log write counts as a
- * stalled disk. */
+/* Returns true if a log write of `write_ms` has taken at least half of the timeout after which the
+ * disk counts as stalled. */
 bool latency_is_near_stall(const struct node *node, uint64_t write_ms);
 
 /* Returns the longest time for which this node expects its event loop to block on disk reads.

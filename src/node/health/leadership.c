@@ -1,11 +1,13 @@
-/* leadership.c - chooses the best successor, and starts leadership transfers.
+/* leadership.c - chooses the best successor for the leader, and starts leadership transfers.
  *
- * A leader can still answer reads and keepalives even if every disk hangs.  So an unhealthy leader
- * does not simply step down.  It transfers the leadership to a member that can be elected, and
- * keeps leading if there is none.
+ * An unhealthy leader does not simply step down, because the cluster might be unable to elect
+ * another.  For example, all members' disks may hang, and the current leader can then still answer
+ * reads and lease keepalives.  So an unhealthy leader transfers the leadership to a member that can
+ * be elected, and keeps leading if there is no such member.
  *
- * A leader steps down without a successor in only two cases: if its data is wrong, or if its links
- * lose large messages, so that no successor could catch up. */
+ * A leader steps down without a successor in only two cases:
+ *   - Its data is wrong.
+ *   - Its network links lose large messages, so that no successor could catch up. */
 
 #include "leadership.h"
 
@@ -42,12 +44,14 @@ enum {
 
 static const struct {
     const char *name;
-    enum health worst_successor; /* A successor must have this health or a better one. */
-    /* True if the successor may soon develop the same problem as this leader, for example because
-     * they share storage.  The successor's health must then have been unchanged for an election
-     * timeout. */
+    /* A member can take over the leadership for this reason only if its health is at least this
+     * good. */
+    enum health worst_successor;
+    /* True if this reason for giving up the leadership may soon apply to the successor too, for
+     * example because the two nodes share storage.  A member then qualifies as successor only if
+     * its health has been unchanged for an election timeout. */
     bool needs_stable_health;
-    /* True if, with this reason, the leader still works so well that a failed transfer would be
+    /* True if this reason for giving up the leadership is so minor that a failed transfer would be
      * worse than no transfer.  The successor must then report working links to a majority. */
     bool is_optional;
 } REASONS[] = {
@@ -155,7 +159,8 @@ static bool is_eligible(const struct node *node, const struct yield *yield, raft
            peer->report.space.free_bytes >= yield->free_bytes;
 }
 
-/* The criteria for a successor, most important first. For each of them, a lower value is better. */
+/* A member's scores as a candidate for the next leader, with the most important criterion first.  A
+ * lower score is better. */
 struct rank {
     uint64_t by[7];
 };
@@ -167,8 +172,8 @@ static struct rank rank_of(const struct node *node, const struct raft_progress *
     bool lacks_majority = !reaches_majority(node, member->id);
     uint64_t priority = peers_find(node, member->id)->report.priority;
     uint64_t distance = probes_majority_us(node, member->id) / DISTANCE_STEP_US;
-    /* For the priority, the log's length and the last contact, a higher value is better. So those
-     * are subtracted from the maximum. */
+    /* In a `struct rank`, lower values are better.  But a higher priority, a longer log and a later
+     * contact make a better successor, so those three are subtracted from UINT64_MAX. */
     return (struct rank){ { has_failed, health_of(node, member->id), lacks_majority,
                             UINT64_MAX - priority, distance, UINT64_MAX - member->match,
                             UINT64_MAX - member->last_contact } };
@@ -182,10 +187,13 @@ static bool is_better(struct rank a, struct rank b)
     return false;
 }
 
-/* Whether the member has been silent since a leadership transfer failed in this term.  The member
- * may be the target of that transfer, with a hung disk: it cannot store its new term, and so stops
- * answering.  A second transfer that relied on this member's vote could silence another target, and
- * leave this leader without a majority. */
+/* Returns true if a leadership transfer has failed in this term, and `member` has been silent ever
+ * since.
+ *
+ * The member may have been the target of that transfer and have a hung disk.  It then cannot store
+ * its new term, and stops answering.  So the next transfer must not count on this member's vote.
+ * That transfer could silence its own target in the same way, and leave this leader without a
+ * majority. */
 static bool is_silent_since_failure(const struct node *node, const struct raft_progress *member)
 {
     const struct leadership *l = node->leadership;
@@ -265,10 +273,12 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     return to;
 }
 
-/* Returns true if this node should neither lead nor campaign, because its entries cannot reach a
- * majority over links that drop large messages.  A leader steps down, but waits longer before each
- * repeated attempt.  A follower sits out only one election, because it may be the only candidate
- * that a witness would vote for. */
+/* Returns true if this node should neither lead nor campaign, because its network links drop large
+ * messages, so that its entries cannot reach a majority.
+ *
+ * A leader then steps down.  If that happens repeatedly, it waits longer each time before it steps
+ * down.  A follower stays out of one election only.  After that it may campaign again, because it
+ * may be the only candidate that a witness (a voter without data) would vote for. */
 static bool yields_for_links(struct node *node)
 {
     struct backoff *backoff = &node->leadership->step_down;

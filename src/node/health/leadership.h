@@ -23,7 +23,7 @@ enum yield_reason {
 
 struct yield {
     enum yield_reason reason;
-    /* Unless this is 0, only this member may become the successor. */
+    /* The member that must become the next leader, or 0 if any member may. */
     raft_id id;
     /* Unless this is NULL, the successor must be a voter in this configuration. */
     const struct configuration *voter_in;

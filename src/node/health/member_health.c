@@ -1,5 +1,5 @@
-/* member_health.c - combines the health that a member reports with its replication progress in the
- * Raft core.
+/* member_health.c - determines each member's health, from the health that the member reports and
+ * from its replication progress in the Raft core.
  *
  * Lag is measured in rounds, as in section 4.2.1 of the Raft thesis.  A round ends when the member
  * has stored all entries that the leader had at the start of the round.  The member *keeps up* if a
@@ -61,8 +61,9 @@ enum health health_of(const struct node *node, raft_id id)
     enum health reported = peer->report.health;
     if (node->role != RAFT_LEADER)
         return node_now(node) < peer->report_valid_until_ms ? reported : HEALTH_DOWN;
-    /* A member with a hung disk or a damaged state may not answer heartbeats. As long as its
-     * reports arrive, use the reported cause instead of HEALTH_DOWN. */
+    /* A member with a hung disk or a damaged state may not answer heartbeats, but still sends
+     * status reports.  As long as those arrive, return the health that the member reports instead
+     * of HEALTH_DOWN. */
     if (reported >= HEALTH_HUNG && node_now(node) < peer->report_valid_until_ms)
         return reported;
     if (!is_recent(node, peer, progress.last_contact))

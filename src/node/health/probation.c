@@ -1,14 +1,14 @@
-/* probation.c - keeps a node from taking over the leadership until its disk has proved to be
- * healthy again.
+/* probation.c - keeps a node whose disk was faulty from becoming the leader, until the disk has
+ * proved to be healthy again.
  *
- * Some faults show only when clients write.  A slow disk looks healthy while it is idle, and so
- * does a disk that has space only for small writes.  If such a node has a high --leader-priority,
- * it would become the leader, give up the leadership at the next write, and become the leader
- * again.
+ * Some disk faults show only when clients write.  A slow disk looks healthy while it is idle, and
+ * so does a disk that has space only for small writes.  Without this file, a node with such a disk
+ * and a high --leader-priority would take the leadership, give it up at the next write, and take it
+ * again, over and over.
  *
  * So a disk that was slow must first complete several quick writes in a row.  If clients make no
- * writes, the node makes test writes.  The network and the clock need no such proof, because they
- * are measured all the time. */
+ * writes, the node makes test writes.  Faults of the network or the clock need no probation,
+ * because the node measures those all the time. */
 #include "probation.h"
 
 #include "../modes.h"
@@ -28,8 +28,8 @@ struct probation {
      * healthy again.  This is the number of writes that remain, or 0 if the disk is not suspect. */
     uint32_t writes_due;
     uint64_t test_ms; /* The earliest time of the next test write. */
-    /* The free disk space that this node must have before it takes over the leadership again, or 0
-     * if there is no such requirement. */
+    /* This node does not ask to become the leader again until its disk has this much free space.  0
+     * means that there is no such requirement. */
     uint64_t free_bytes;
 };
 
@@ -50,10 +50,12 @@ static bool is_symptom(const struct node *node, uint64_t write_ms)
                              1000 * (int64_t)latency_majority_write_ms(node));
 }
 
-/* A suspect disk must complete `writes_due` more quick writes before it is trusted again.  Every
- * disk has an occasional slow write, so a trusted disk becomes suspect only after a very slow one
- * (half the time that counts as a stall).  Once the disk is suspect, any slow write resets
- * `writes_due`. */
+/* Updates `writes_due`, the number of quick log writes that the disk must still complete before it
+ * counts as healthy again.
+ *
+ * Every disk has an occasional slow write.  So a healthy disk becomes suspect only after a very
+ * slow write, one that took at least half the timeout for a stalled disk.  While the disk is
+ * suspect, even a moderately slow write restarts the count. */
 void probation_on_write(struct node *node)
 {
     struct probation *p = node->probation;

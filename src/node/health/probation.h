@@ -1,9 +1,9 @@
 /* probation.h - keeps a node with a high --leader-priority from becoming leader too soon after a
  * fault.
  *
- * A node with a high priority takes over the leadership once it reports itself healthy.  So after a
- * slow disk write or a lack of disk space, the node is on *probation*: it reports a worse health
- * than it has, until it has shown that the fault is over. */
+ * A node with a high priority takes over the leadership once it reports itself healthy.  After a
+ * slow disk write or a lack of disk space, that could be premature.  So the node is put on
+ * *probation*: it does not report full health until it has shown that the fault is over. */
 #ifndef NODE_HEALTH_PROBATION_H
 #define NODE_HEALTH_PROBATION_H
 

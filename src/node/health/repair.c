@@ -1,21 +1,23 @@
-/* repair.c - tracks the repair of a damaged state.  It also keeps a copy, outside the state, of the
- * facts that a repair needs.
+/* repair.c - tracks the repair of a damaged state.  It also stores the facts that a repair needs
+ * outside the state.
  *
- * After log compaction, only the state knows the members.  A node without a state must not fall
- * back to the cluster's initial configuration, because it could then elect a second leader.  So the
- * node has no configuration at all, only addresses at which to ask for a snapshot
- * (snapshot_fetch.c).  The log's `meta` table holds these rows for a repair:
+ * After log compaction, only the state records who the members are.  A node that has lost its state
+ * must not fall back to the cluster's initial configuration, because it could then help to elect a
+ * second leader.  So such a node has no configuration at all.  It knows only the addresses at which
+ * it can ask for a snapshot (snapshot_fetch.c).
+ *
+ * The log's `meta` table holds these rows for a repair:
  *
  *    peer.0, peer.1, ...   the id and raft address of another member; an empty row ends the list
  *    auth                  "enabled" if /status must demand credentials, even without a state
  *    repairs               the number of repairs, such as "2" or "2 and one in progress"
  *
  * A node that has discarded its state for lack of space fetches a new state in the same way, but
- * does not count that in `repairs`.
+ * does not count that as a repair.
  *
- * The new state may be older than the damaged one.  It could, for example, accept a token that
- * clients know to be revoked.  So the repair stays in progress, across restarts, until the node has
- * caught up. */
+ * The new state may be older than the damaged one.  For example, it might still accept a token
+ * whose revocation clients have already seen.  So the repair stays in progress, even across
+ * restarts, until the node has caught up with the leader. */
 #include "repair.h"
 
 #include "../membership/configs.h"
@@ -51,8 +53,8 @@ struct repair {
     bool is_replacement;
     bool ending; /* True once the write that records the end of the repair has begun. */
     uint64_t completed, completed_at_start;
-    /* The sum of peer_hash over the peer list that was last saved to disk.  The list is saved again
-     * when the sum for the current peers differs. */
+    /* A hash of the peer list that was last saved to disk: the sum of peer_hash over its peers.
+     * The list is saved again when the hash of the current peers differs. */
     uint64_t saved_peers;
     bool saved_auth;
 };
@@ -86,8 +88,8 @@ static void add_member(struct node *node, raft_id id, const char *raft_addr)
 }
 
 /* Reads the stored addresses of the other members, and returns how many there are.  If this node
- * has lost its state, it also adds those members to its table of peers.  Otherwise it gets its
- * peers from the Raft configuration. */
+ * has lost its state, the function also adds those members to the table of peers.  A node that has
+ * its state gets its peers from the Raft configuration instead. */
 static uint32_t load_peers(struct node *node)
 {
     char key[META_KEY_MAX], text[META_TEXT_MAX], *rest;
@@ -166,9 +168,9 @@ enum err repair_boot(struct node *node, char *message)
         repair->is_replacement = strcmp(suffix, REPLACING) == 0;
     }
     repair->saved_auth = get_row(node, AUTH_ROW, text) && strcmp(text, ENABLED) == 0;
-    /* This node is alone if it has no stored peers, or if its log says that it is the only member.
-     * The second check is needed because the stored peers may belong to the old cluster after
-     * `holdfast recover`. */
+    /* This node is alone if it has no saved addresses of other members, or if its current
+     * configuration has no other member.  The second test is needed because after `holdfast
+     * recover`, the saved addresses may still be those of the old cluster. */
     bool alone = load_peers(node) == 0 ||
                  (configs_current(node)->members.n == 1 && configs_is_sole_voter(node));
     if (!node->modes.stateless || !alone)
@@ -225,8 +227,9 @@ void repair_run(struct node *node)
 void repair_saved(struct node *node, const struct log_job *job)
 {
     const char *text = log_writer_saved_row(job, REPAIRS_ROW);
-    /* The row holds the number of completed repairs.  While a repair is in progress, text follows
-     * the number.  So a repair has ended only if the saved row is a plain number. */
+    /* The metadata row REPAIRS_ROW holds the number of completed repairs.  While a repair is in
+     * progress, the row has more text after that number.  So the repair has ended only if this job
+     * has saved a plain number. */
     if (text == NULL || text[strspn(text, "0123456789")] != '\0')
         return;
     node->repair->in_progress = false;

@@ -1,11 +1,12 @@
-/* repair.h - lets a node whose state file is damaged replace it by another member's snapshot.
+/* repair.h - lets a node replace its damaged state file with another member's snapshot.
  *
- * The node keeps its identity, term, vote and log. It refuses clients during both phases of a
- * repair:
+ * The node keeps its identity, term, vote and log.  A repair has two phases, and the node refuses
+ * clients during both:
  *
- *    phase         in Raft, the node     the phase ends when the node has
- *    stateless     acts as if down       installed a snapshot
- *    catching up   acts as usual         applied a commit index that a quorum has confirmed */
+ *   1. Stateless: the other Raft members see the node as down.  This phase ends when the node
+ *      has installed a snapshot.
+ *   2. Catching up: the node takes part in Raft as usual.  This phase ends when the node has
+ *      applied the log up to a commit index that a quorum has confirmed. */
 #ifndef NODE_HEALTH_REPAIR_H
 #define NODE_HEALTH_REPAIR_H
 
@@ -21,14 +22,16 @@
 MUST_CHECK enum err repair_boot(struct node *node, char *message);
 /* Begins a repair if the state is damaged. Call after apply_start. */
 void repair_start(struct node *node);
-/* Copies the members' addresses, and whether auth is enabled, into the log store.  A repair needs
- * these facts when the state is damaged.  Writes only when they have changed. */
+/* Saves the members' addresses, and whether authentication is enabled, in the log store if they
+ * have changed.  The state normally holds these facts, but a repair needs them when the state is
+ * damaged. */
 void repair_tick(struct node *node);
 /* Ends the repair of a damaged state, once the node has caught up with the leader's log. */
 void repair_run(struct node *node);
 uint64_t repair_deadline(const struct node *node);
-/* Call this whenever a write to the log has finished.  If `job` has recorded the end of a repair,
- * the node leaves the repair and serves again.  Other jobs are ignored. */
+/* Call this whenever a write to the log store has finished.  If `job` wrote the row that marks the
+ * repair of the damaged state as complete, the node ends the repair and serves clients again.
+ * Other jobs are ignored. */
 void repair_saved(struct node *node, const struct log_job *job);
 bool repair_is_in_progress(const struct node *node);
 void repair_status(const struct node *node, struct node_status *out);

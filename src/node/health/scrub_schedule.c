@@ -16,19 +16,19 @@
 #include <inttypes.h>
 
 enum {
-    /* The first scrub begins at a random time between FIRST_AFTER_MS and twice that, counted from
-     * the node's start. */
+    /* The first scrub (a full check of the state for damage) begins at a random time after the
+     * node's start, between FIRST_AFTER_MS and twice that. */
     FIRST_AFTER_MS = 10 * 60 * 1000,
-    /* The delay before a cancelled scrub is retried.  A scrub is cancelled when a snapshot is
-     * needed, or when writes need disk space. */
+    /* The delay before a cancelled scrub (a full check of the state) is retried.  A scrub is
+     * cancelled when a snapshot is needed, or when writes need disk space. */
     RETRY_MS = 60 * 1000,
 };
 
 struct scrub {
     struct snapshot_job job, end_job;
     bool running, ending;
-    /* When the last scrub began or ended.  Before the first scrub, this is when the node
-     * started. */
+    /* When the last scrub (a full check of the state) began or, once it is over, when it ended.
+     * Before the first scrub, this is when the node started. */
     uint64_t since_ms;
     /* The next scrub (a full check of the state) begins at most this long after `since_ms`, even if
      * the configured interval is longer. */

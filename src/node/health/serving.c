@@ -13,12 +13,12 @@
 #include <holdfast/raft.h>
 
 enum {
-    /* A node that is further behind the leader than this is not ready.  The value equals the
-     * client's default --timeout, so a linearizable read on a node that far behind would time
-     * out. */
+    /* A node reports that it is not ready if it lags so far behind the leader that a linearizable
+     * read would time out.  It always tolerates a lag of at least this long, which is the client's
+     * default --timeout. */
     LAG_MAX_MS = 5000,
-    /* A follower needs up to this many heartbeats from the leader to learn how current its state
-     * is.  Each heartbeat may take up to the network timeout. */
+    /* A follower learns how up to date its state is from an exchange of up to this many heartbeats
+     * with the leader.  The check for lag allows one network timeout for each of them. */
     FRESHNESS_HEARTBEATS = 4,
 };
 
@@ -63,12 +63,12 @@ static bool has_blocked_link(const struct node *node)
                                  blocked_from_majority(node, node->leader));
 }
 
-/* Returns true if too much time has passed since the node last confirmed that its state is current
- * (`node->fresh_ms`).
+/* Returns true if the node has not been able to confirm for too long that its state is up to date.
+ * `node->fresh_ms` is the last time at which the state is known to have been up to date.
  *
- * Like a linearizable read, a confirmation needs a leader with a majority, an answer from that
- * leader, and the committed entries.  So this check also catches faults that no other check looks
- * for, such as a link that works in only one direction. */
+ * A confirmation needs the same things as a linearizable read: the leader must have a majority, and
+ * this node must get the leader's answer and the committed entries.  So this check also catches
+ * faults that no other check looks for, such as a link that works in only one direction. */
 static bool is_lagging(const struct node *node)
 {
     if (node_is_witness(node) || has_no_leader(node) || node_is_behind(node))

@@ -8,9 +8,10 @@
 #include <holdfast/err.h>
 #include <holdfast/obstacle.h>
 
-/* The points at which the node checks whether to refuse a request.  When the node cannot serve, the
- * reason determines at which of these points it refuses requests, if at any.  A request that is not
- * refused waits until the node can serve again, except that a stale read is answered at once. */
+/* A gate is a point at which the node checks whether to refuse a request.  Each reason why the node
+ * cannot serve closes some of the gates, or none.  A request fails at a closed gate.  At an open
+ * gate, the request waits until the node can serve again, except that a stale read is answered at
+ * once. */
 enum gate {
     /* Checked for each new request of a local client, except for status requests and member
      * changes. */
@@ -23,12 +24,12 @@ enum gate {
     /* Checked instead of GATE_DATA for a write that releases what an abandoned request has
      * acquired, such as a lock. A stopping node still accepts those writes. */
     GATE_CLEANUP = 1 << 3,
-    /* The check for reads, writes and watches that were admitted earlier and are still pending. */
+    /* Checked for reads, writes and watches that were admitted earlier and are still pending. */
     GATE_IN_FLIGHT = 1 << 4,
 };
 
-/* Returns OK if this node may now serve requests at the checkpoint `gate`.  Otherwise returns the
- * error with which to refuse them. */
+/* Returns OK if this node may now serve the kind of request that `gate` stands for.  Otherwise
+ * returns the error with which to refuse those requests. */
 enum err serving_refusal(const struct node *node, enum gate gate);
 /* Lists all reasons why this node cannot serve clients now. */
 void serving_obstacles(const struct node *node, struct obstacles *out);

@@ -74,10 +74,12 @@ void change_submit(struct node *node, struct op *op)
 
 /* ---- on the leader */
 
-/* Returns true once the request has waited long enough for the members to respond.  The first call
- * starts the wait.  The leader does not refuse a request at once, because a silent member may have
- * just started, or its answer may be on its way.  The wait lasts twice raft_commit_timeout, but at
- * most half of the request's remaining time. */
+/* Returns true once the request `op` has waited long enough for the other members to answer the
+ * leader.  The first call starts the wait.  The wait lasts twice raft_commit_timeout, but at most
+ * half of the request's remaining time.
+ *
+ * Without the wait, the leader would refuse the request because of a silent member that has only
+ * just started, or whose answer is still on its way. */
 static bool has_waited(struct node *node, struct op *op, uint64_t now_ms)
 {
     if (op->change.stage != CHANGE_ASKING) {
@@ -166,10 +168,11 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         err = plan_check_quorum(node, &plan, op->change.index);
     bool removes_last_voter = change->type == MEMBER_REMOVE && configs_is_sole_voter(node) &&
                               change->id == node->config.identity.id;
-    /* Two errors may go away after a short wait.  With ERR_QUORUM_AT_RISK, the missing voters may
-     * still answer.  ERR_MEMBER_EXISTS can mean that a learner has just lost its disk, and is
-     * rejoining under a new id.  Its address then conflicts with the old member until the leader
-     * notices that the old member is down. */
+    /* Two errors may go away after a short wait:
+     *   - ERR_QUORUM_AT_RISK, because the voters that have not answered may still do so.
+     *   - ERR_MEMBER_EXISTS, if a learner has just lost its disk and is rejoining under a new id.
+     *     Its old membership has the same address, and conflicts with the new one until the leader
+     *     notices that the old member is down. */
     bool is_transient = (err == ERR_QUORUM_AT_RISK && !removes_last_voter) ||
                         (err == ERR_MEMBER_EXISTS && plan_has_learner_at(node, change->raft_addr));
     if (is_transient && !is_wait_over) {
@@ -189,9 +192,9 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         await_applied(node, op);
     else if (status == RAFT_INVALID)
         refuse(node, op, ERR_TOO_LARGE, "too many old and new members for a single change");
-    /* With any other status, the next event loop iteration tries again.  The Raft core refuses a
-     * change as busy during a leadership transfer, and until it has committed an entry of this
-     * term. */
+    /* With any other status, the next iteration of the event loop proposes the change again.  For
+     * example, the Raft core reports that it is busy during a leadership transfer, and until the
+     * leader has committed an entry of its own term. */
 }
 
 static void check_proposed(struct node *node, struct op *op)

@@ -63,8 +63,8 @@ bool configs_bootstrapping(const struct node *node)
            raft_last_position(node->raft).index == raft_first_index(node->raft) - 1;
 }
 
-/* The first leader needs the votes of all founding members.  So by the time it calls this function,
- * it knows which cluster versions each of them supports. */
+/* A new cluster's first leader needs the votes of all founding members.  So it has heard from every
+ * member before it gets here, and knows which cluster versions each member supports. */
 uint16_t configs_first_version(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -156,8 +156,9 @@ static void add_member_peers(struct node *node, const struct configuration *conf
 }
 
 /* Recomputes which peers are members.  The configurations are visited from newest to oldest, so the
- * newest configuration decides a peer's properties.  Its members also get the free slots first,
- * which matters if the peer table is nearly full. */
+ * newest configuration that lists a peer decides the peer's properties.  This order also means
+ * that, if the peer table is nearly full, the members of the newest configuration get the free
+ * slots. */
 static void update_peers(struct node *node)
 {
     bool was_member[PEERS_MAX];
@@ -289,9 +290,10 @@ void configs_log(const struct node *node)
 struct collection {
     struct node *node;
     raft_index next;
-    size_t bytes; /* The bytes that have been read from the log in the current read call. */
-    /* If this program cannot apply the entry at the index `next`, a phrase that says why.
-     * Otherwise NULL. */
+    /* The size of the records that the current read of the log has delivered so far. */
+    size_t bytes;
+    /* If this version of Holdfast cannot apply the entry at index `next`, this text says why.
+     * Otherwise it is NULL. */
     const char *unknown;
 };
 

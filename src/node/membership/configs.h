@@ -1,13 +1,14 @@
-/* configs.h - the cluster configurations in the log: the members and their addresses.
+/* configs.h - tracks the cluster configurations in the log: the members and their addresses.
  *
- * The newest configuration is in effect, whether it is committed or not (thesis 4.1). In this
- * example, the applied index is 40, and the node D is replacing the node C:
+ * The array `at` holds the applied configuration, followed by the later ones.  The newest is in
+ * effect, whether it is committed or not (thesis 4.1).  In this example, the applied index is 40,
+ * and the node D is replacing the node C:
  *
- *     at[0]  index 12  A B C, learner D
- *     at[1]  index 41  joint: A B C and A B D
- *     at[2]  index 42  A B D                     configs_current
+ *       at[0]  index 12  A B C, learner D
+ *       at[1]  index 41  joint: A B C and A B D
+ *       at[2]  index 42  A B D                     <- configs_current returns this one
  *
- * Applying entry 41 drops at[0]. Truncating the log from entry 42 on drops at[2]. */
+ * Applying entry 41 drops at[0].  Truncating the log from entry 42 on drops at[2]. */
 #ifndef NODE_MEMBERSHIP_CONFIGS_H
 #define NODE_MEMBERSHIP_CONFIGS_H
 
@@ -28,8 +29,9 @@ struct configs {
         struct configuration configuration;
     } *at;
     uint32_t n;
-    /* An announcement is a log entry in which a member publishes its name and addresses. This ring
-     * buffer has the latest announcements that were in the log, but not applied, at startup. */
+    /* An announcement is a log entry in which a member publishes its name and addresses.  At
+     * startup, this ring buffer is filled with the latest announcements that are in the log but not
+     * yet applied. */
     struct blob *announcements[MEMBERS_MAX];
     /* How many announcements were put into the ring, including overwritten ones. */
     uint32_t n_announcements;
@@ -41,12 +43,12 @@ struct configs {
 MUST_CHECK enum err configs_boot(struct node *node, raft_index first, raft_index last,
                                  char *message);
 void configs_fini(struct node *node);
-/* Returns the `*n` configurations that follow the applied one, in the form that raft_init takes.
- * The caller frees the array. */
+/* Returns the cluster configurations in the log that are newer than the last applied one, in the
+ * form that raft_init takes.  Sets `*n` to their number.  The caller frees the array. */
 struct raft_config_at *configs_for_boot(const struct node *node, uint32_t *n);
 
 const struct configuration *configs_current(const struct node *node);
-/* Returns the index of the log entry that has the current configuration. */
+/* Returns the log index of the entry that holds the configuration that configs_current returns. */
 raft_index configs_last_index(const struct node *node);
 uint32_t configs_voters(const struct configuration *configuration);
 /* Returns the number of voters that store data, which excludes a witness. */
@@ -62,11 +64,12 @@ bool configs_is_recent_member(const struct node *node, raft_id id);
 bool configs_is_voter(const struct node *node, raft_id id);
 /* Whether this node is the only voter that stores data. */
 bool configs_is_sole_voter(const struct node *node);
-/* Looks for the name and addresses of the member `id` in the log entries that were not yet applied
- * at startup.  Returns false if those entries do not have them.
+/* Looks for the name and addresses that the member `id` has announced, in the log entries that were
+ * not yet applied at startup.  Returns false if those entries contain no such announcement.
  *
- * A crash can lose the effects of the most recently applied entries, and the node cannot apply them
- * again until there is a leader.  This function provides the names in the meantime. */
+ * A crash can lose the effects of the most recently applied entries, and the node cannot apply
+ * those entries again until there is a leader.  Until then, this function is the way to learn the
+ * names that they contain. */
 bool configs_find_announcement(const struct node *node, raft_id id, struct member_info *out);
 /* Returns the incarnation, the random id of a data directory, that the log records for the member
  * `id`. Returns 0 if none is recorded. */
@@ -77,12 +80,13 @@ void configs_truncate(struct node *node, raft_index first);
 /* Records `configuration` as the newest.  Call when its entry is appended to the log at `index`. */
 void configs_push(struct node *node, raft_index index, const struct configuration *configuration);
 /* Builds a full configuration in `out` from the Raft core's `members`, which have no addresses.
- * Each member's address, and each learner's `stays` and `replaces`, are copied from `wanted`.  If
- * `wanted` is NULL or lacks the member, they are copied from the current configuration. */
+ * The missing fields are each member's address and, for a learner, the plans for its promotion
+ * (`stays`, `replaces`).  They are copied from `wanted`, or from the current configuration if
+ * `wanted` is NULL or lacks the member. */
 void configs_build(struct node *node, const struct raft_members *members,
                    const struct configuration *wanted, struct configuration *out);
-/* Call when the entry `index` is applied.  Drops the configurations that a later configuration at
- * or before `index` has replaced. */
+/* Call when the entry `index` is applied.  Keeps the configuration that is in force at `index` and
+ * all later ones, and drops the older ones. */
 void configs_applied(struct node *node, raft_index index);
 /* Call when a snapshot with this configuration replaces the log up to `index`. `keep` is true if
  * the log's later entries stay, and false if the whole log is discarded. */

@@ -26,9 +26,9 @@ enum { LEARNER_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct promotion {
     uint64_t next_ms;
-    /* Before a learner is promoted, a majority of the old voters and a majority of the new voters
-     * must prove that they are alive, by storing the log entry at the index `proof`.  After the
-     * time `proof_until_ms`, they must store a newer entry. */
+    /* A learner is promoted only if a majority of the old voters and a majority of the new voters
+     * are alive.  They prove that by storing the log entry at the index `proof`.  At the time
+     * `proof_until_ms` that proof expires, and the leader chooses a newer entry. */
     raft_index proof;
     uint64_t proof_until_ms;
 };
@@ -93,7 +93,8 @@ void promotion_run(struct node *node)
                  plan.to.members.n);
 }
 
-/* The leader needs a timer for promotions only while the cluster has learners. */
+/* Returns when the leader should next check whether a learner can be promoted to a voter, or
+ * UINT64_MAX if no check is needed, for example because the cluster has no learners. */
 uint64_t promotion_deadline(const struct node *node)
 {
     const struct configuration *current = configs_current(node);

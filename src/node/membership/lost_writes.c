@@ -42,11 +42,12 @@ static const char ROW[] = "lost_writes";
 struct receipts {
     unsigned char key[DIRECTORY_KEY_SIZE];
     bool ready; /* True once `key` is on disk. No receipts are sent before that. */
-    /* The highest log position that this process has acknowledged to a leader.  It starts as the
-     * last position in the log at startup. */
+    /* The index and term of the latest log entry that this process has acknowledged to a leader.
+     * At startup, this is set to the last entry of the log. */
     struct raft_position highest;
-    /* True once a receipt has proved that this node has lost entries that it had acknowledged.  The
-     * node is then about to stop. */
+    /* True once this node has learned that it has lost log entries that it had acknowledged.  The
+     * proof is a receipt: an acknowledgement that this node signed earlier, and that the leader has
+     * sent back.  The node is then about to stop. */
     bool has_lost_writes;
 };
 
@@ -92,9 +93,9 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
 /* Returns the highest index that this node can have acknowledged in `term`, judging by its log.  If
  * the leader has a signed receipt from this node for a higher index, this node has lost entries.
  *
- * A witness stores no entries, only its last log position.  The leader's first heartbeat advances
- * that position, which would hide a loss.  So a witness uses `highest`, the position that it had at
- * startup or has acknowledged since. */
+ * A witness stores no entries, only the index and term of the last one.  It cannot use that index
+ * here, because the leader's first heartbeat raises the index and would hide a loss.  So a witness
+ * uses `highest`: the index and term that it had at startup, or that it has acknowledged since. */
 static raft_index receipt_bound(const struct node *node, raft_term term)
 {
     if (!node_is_witness(node))
@@ -114,10 +115,12 @@ static void stop(struct node *node, const char *what)
     node->host.refused(node->host.arg, why);
 }
 
-/* A follower signs a receipt for the entries that it acknowledges, with its data directory's secret
- * key.  If the directory has no key yet, this function writes one to disk before the first receipt
- * is sent.  So even an old copy of the directory has the key, and can verify receipts that were
- * signed after the copy was made. */
+/* Loads the data directory's secret key.  A follower uses the key to sign receipts, which prove
+ * later which entries it has acknowledged.
+ *
+ * If the directory has no key yet, one is written to disk before the first receipt is sent.  So if
+ * the directory is later replaced by an old copy of itself, the copy has the key too, and can
+ * verify the newer receipts. */
 void lost_load(struct node *node)
 {
     char text[META_TEXT_MAX];
@@ -156,9 +159,10 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
         digest_contradicted(node, index);
 }
 
-/* On the leader, sends the member `to` its latest receipt (a signed acknowledgement) of this term,
- * so that the member can check that its log still has the acknowledged entries.  Does nothing
- * unless the receipt's index is greater than `below`. */
+/* A receipt is a member's signed acknowledgement of log entries.  On the leader, this function
+ * sends the latest receipt of this term from the member `to` back to that member.  The member can
+ * then check that its log still has the acknowledged entries.  Does nothing unless the receipt's
+ * index is greater than `below`. */
 static void return_receipt(struct node *node, raft_id to, raft_index below)
 {
     const struct peer *peer = peers_find(node, to);
@@ -201,9 +205,10 @@ void lost_on_receipt(struct node *node, raft_id from, const struct frame *frame)
         keep_receipt(peers_find(node, from), frame);
         return;
     }
-    /* The receipt is this node's own signed record of an earlier acknowledgement.  If the signature
-     * is valid, the receipt proves that entries were lost when the log now ends before the
-     * receipt's index, or when the node's term is below the receipt's term. */
+    /* The leader has sent back a receipt: this node's own signed record that it once acknowledged
+     * the entry `index` in `term`.  A validly signed receipt proves that this node has lost data in
+     * two cases.  Either the node's term is now below `term`, or it is still in `term` and its log
+     * ends before `index`. */
     bool is_beyond_log = term > node->term || (term == node->term && index > last);
     if (!is_beyond_log || node->receipts->has_lost_writes)
         return;

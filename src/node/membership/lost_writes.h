@@ -1,8 +1,9 @@
 /* lost_writes.h - stops a node that has lost log entries which it had acknowledged, for example
  * because its data directory was replaced by an old copy.
  *
- * A follower signs a *receipt* for each acknowledgement. The leader keeps the latest receipt, and
- * later shows it to the follower, which compares it with its own log. */
+ * With each acknowledgement, a follower sends a *receipt*: the term and the acknowledged index,
+ * with a signature.  The leader keeps the latest receipt, and later sends it back to the follower.
+ * If the follower's log then ends before that index, the follower has lost entries. */
 #ifndef NODE_MEMBERSHIP_LOST_WRITES_H
 #define NODE_MEMBERSHIP_LOST_WRITES_H
 
@@ -23,21 +24,24 @@ void receipt_send(struct node *node, const struct raft_msg *reply);
 /* Call at startup.  Stops the node if an earlier run found that the node has lost acknowledged log
  * entries.  Also loads or creates the data directory's secret key, which signs the receipts. */
 void lost_load(struct node *node);
-/* Call after each finished log write.  If that write stored the record that this node has lost
- * acknowledged entries, the node stops. */
+/* Call this after each finished log write.  When this node finds that it has lost acknowledged
+ * entries, it first records that fact on disk.  If `job` is the write of that record, this function
+ * stops the node. */
 void lost_saved(struct node *node, const struct log_job *job);
-/* Handles a receipt (a follower's signed acknowledgement of log entries) sent by the node `from`.
- * On the leader, stores the receipt.  On a follower, the receipt is one that the follower signed
- * earlier, so this checks that the log still has the acknowledged entries. */
+/* Handles a receipt that the node `from` has sent.  A receipt is a follower's signed
+ * acknowledgement of log entries.
+ *
+ * If this node is the leader, it stores the receipt.  If it is a follower, it is getting one of its
+ * own receipts back, and checks that its log still has the acknowledged entries. */
 void lost_on_receipt(struct node *node, raft_id from, const struct frame *frame);
 /* Call when the Raft core reports that a leader's log conflicts with entries that are committed on
  * this node. */
 void lost_on_contradiction(struct node *node, const struct raft_update *update);
 
-/* The leader calls the first function when a peer has made contact, for example after a restart,
- * and the second when a peer has rejected an append.  In both cases the peer may have lost entries.
- * So the leader sends back the peer's latest receipt (a signed acknowledgement), which the peer
- * checks against its log. */
+/* The leader calls lost_on_greeting when a peer has made contact, for example after a restart, and
+ * lost_on_rejection when a peer has rejected an append.  In both cases the peer may have lost
+ * entries that it had acknowledged.  So the leader sends the peer's latest signed acknowledgement
+ * ("receipt") back to it, and the peer checks that its log still has those entries. */
 void lost_on_greeting(struct node *node, raft_id from);
 void lost_on_rejection(struct node *node, const struct raft_msg *msg);
 

@@ -52,9 +52,9 @@ static bool counts_for_majority(const struct node *node, raft_id id, enum health
     return health_of(node, id) <= worst && progress_of(node, id).match >= proof;
 }
 
-/* Returns OK if a majority of the voters in `c` have the health `worst` or better, and have stored
- * the log entry `proof`.  Otherwise returns ERR_QUORUM_AT_RISK, and `plan->why` names the least
- * healthy voter that fails this test. */
+/* Returns OK if a majority of the voters in `c` are fit: their health is `worst` or better, and
+ * they have shown that they are alive by storing the log entry at the index `proof`.  Otherwise
+ * returns ERR_QUORUM_AT_RISK, and `plan->why` names the least healthy of the unfit voters. */
 static enum err check_majority(const struct node *node, struct plan *plan,
                                const struct configuration *c, enum health worst, raft_index proof)
 {
@@ -81,9 +81,9 @@ static enum err check_majority(const struct node *node, struct plan *plan,
         health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
 }
 
-/* A member may answer heartbeats although its disk does not work.  To test the disks, the leader
- * appends a no-op entry, which every member must acknowledge from its disk, even a witness.  Only
- * one no-op is in flight at a time. */
+/* Appends a no-op entry to test the members' disks, because a member may answer heartbeats although
+ * its disk does not work.  Every member, even a witness, must write to its disk before it
+ * acknowledges the no-op.  Only one no-op is in flight at a time. */
 void plan_append_noop(struct node *node, raft_index proof)
 {
     static const enum raft_kind noop = RAFT_NOOP;
@@ -93,18 +93,19 @@ void plan_append_noop(struct node *node, raft_index proof)
                   NULL);
 }
 
-/* A voter counts toward the quorum if it is at least as healthy as a majority of the current
- * voters.  If a fixed level of health were required, a cluster whose disks are all full could not
- * replace its members one by one. */
+/* This check counts a voter toward the quorum only if the voter is healthy enough.  The required
+ * level is relative: it is the health that a majority of the current voters reaches.  With a fixed
+ * level, no voter would count in a cluster whose disks are all full, so its members could not be
+ * replaced one by one. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof)
 {
     const struct configuration *current = configs_current(node);
     enum health worst = health_of_majority(node, &current->members);
     if (worst < HEALTH_DEFRAGMENTING)
         worst = HEALTH_DEFRAGMENTING;
-    /* First check only the health of the new voters, before plan_append_noop appends a test entry
-     * for them to store.  Otherwise a promotion that cannot succeed would append an entry on every
-     * attempt. */
+    /* First check only the health of the voters in the new configuration.  If that check fails,
+     * return before plan_append_noop appends a no-op entry to test their disks.  Otherwise a
+     * promotion that cannot succeed would append an entry on every attempt. */
     enum err err = check_majority(node, plan, &plan->to, worst, 0);
     if (err != OK)
         return err;
@@ -162,9 +163,11 @@ void plan_remove(struct configuration *c, raft_id id)
             c->replaces[i] = 0;
 }
 
-/* Removes the member `old`, which `successor` replaces.  `old` may itself be a learner that was
- * meant to replace a third member.  Then the third member is removed too, and so on along the
- * chain.  This gives the same result whether `old` or `successor` catches up first. */
+/* Removes the member `old`, which `successor` replaces.
+ *
+ * Replacements can form a chain: the learner B was added to replace A, and then C was added to
+ * replace B.  When C replaces B, this function removes both B and A.  So only C remains, just as if
+ * B had caught up and replaced A first. */
 static void remove_replaced(struct configuration *c, raft_id old, raft_id successor)
 {
     while (old != successor) {
@@ -219,12 +222,13 @@ bool plan_has_learner_at(const struct node *node, const char *raft_addr)
     return false;
 }
 
-/* Handles the case that another member already has the new member's address.  The new member is at
- * position `newcomer` in the planned configuration.
+/* Handles the case that another member already has the new member's address.  `newcomer` is the new
+ * member's index in the planned configuration.
  *
  * A learner that has lost its data directory joins again from the same address, with a new id.  So
- * if the other member is a learner that is down, it is removed, and the new member inherits its
- * `stays` and `replaces` settings.  Any other conflict is an error. */
+ * if the other member is a learner that is down, it is removed.  The new member then inherits that
+ * learner's settings: whether it stays a learner (`stays`), and which member it replaces
+ * (`replaces`).  Any other conflict is an error. */
 static enum err resolve_address_conflict(struct node *node, struct plan *plan,
                                          const struct member_change *change, uint32_t newcomer)
 {
@@ -254,10 +258,10 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
     return OK;
 }
 
-/* Returns the position in `c` of a learner that was already added for the joining node, or -1 if
- * there is none.  If an earlier copy of the join request added the learner, it has the node's
- * incarnation (the random id of its data directory).  If an operator added the learner in advance,
- * it has no incarnation yet. */
+/* Handles the case that `c` already has a learner for the joining node: returns that learner's
+ * index in `c`, or -1 if there is none.  A learner that an earlier attempt of the same join request
+ * added has the node's incarnation (the random id of its data directory).  A learner that an
+ * operator added in advance has no incarnation yet. */
 static int find_own_learner(const struct node *node, const struct configuration *c,
                             const struct member_change *change, raft_id replaces)
 {
@@ -407,10 +411,12 @@ static enum err plan_request(struct node *node, struct plan *plan,
     return refuse(plan, ERR_BAD_REQUEST, "not a valid membership change");
 }
 
-/* Plans a membership change.  A new witness (a voter without data) joins as a learner and is
- * promoted later.  If the promotion is invalid, for example because the cluster already has a
- * witness, the learner would wait forever.  So try the promotion now on a copy of the plan, and
- * refuse the request if it fails. */
+/* Plans a membership change.
+ *
+ * A new witness (a voter without data) first joins as a learner, and is promoted later.  That
+ * promotion may be impossible, for example because the cluster already has a witness.  The learner
+ * would then wait forever.  So this function also tries the promotion on a copy of the plan, and
+ * refuses the request if the promotion fails. */
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change)
 {
     static struct plan later;
@@ -446,9 +452,9 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
     for (const struct node_member *at = members; at < members + n; at++) {
         const struct peer *peer = peers_find(node, at->id);
         uint16_t supported = peers_supported_version(node, at->id);
-        /* Only a message that arrived after `asked_ms` counts as an answer.  An older message
-         * proves nothing, because the member may since have restarted with another version of the
-         * program. */
+        /* Only a message that arrived after `asked_ms` tells which cluster version the member
+         * supports now.  Since an earlier message, the member may have restarted with another
+         * release of Holdfast. */
         bool has_answered = at->id == node->config.identity.id ||
                             (peer != NULL && peer->last_contact_ms > asked_ms);
         const char *name = at->name[0] != '\0' ? at->name : at->raft_addr;

@@ -34,25 +34,28 @@ bool plan_is_promotable(const struct node *node, raft_id id);
 /* Initialises the plan with the configuration that `change` asks for. If the request is invalid,
  * returns an error and sets plan->why. */
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
-/* Initialises a plan that raises the cluster version (MEMBER_FINALIZE).  `asked_ms` is the time at
- * which the request arrived.  Sets `*awaits_answers` if some member has not been heard from since
- * then, in which case a later call may give a different result. */
+/* Initialises a plan that raises the cluster version (MEMBER_FINALIZE).  Every member must have
+ * confirmed its supported version since `asked_ms`, the time at which the request arrived.  If some
+ * member has not been heard from since then, sets `*awaits_answers`, and a later call may give a
+ * different result. */
 enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
                        bool *awaits_answers);
-/* Checks that the cluster has a working majority both before and after the membership change.
- * `proof` is the index of the first log entry appended after the request arrived.  The current
- * voters and the new voters must each have a healthy majority that has stored that entry.  Returns
- * ERR_QUORUM_AT_RISK until they have. */
+/* Checks that the cluster has a working majority both before and after the membership change.  A
+ * voter proves that it works by storing the log entry at the index `proof`, the first entry
+ * appended after the change was requested.  Returns ERR_QUORUM_AT_RISK until a healthy majority of
+ * the current voters and a healthy majority of the new voters have stored that entry. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof);
-/* Appends a no-op entry, so that a later plan_check_quorum can see which members have stored it.
- * Does nothing if the log already has a no-op or configuration entry at or after the index `proof`.
- * Also does nothing while the last such entry is uncommitted, or while several log writes are
- * pending. */
+/* Appends a no-op entry, so that a later plan_check_quorum can see which members still store new
+ * entries.  `proof` is the first log index after the arrival of the membership request.  Does
+ * nothing in any of these cases:
+ *   - the log already has a no-op or configuration entry at or after `proof`;
+ *   - the last no-op or configuration entry is uncommitted;
+ *   - more than one log write is pending. */
 void plan_append_noop(struct node *node, raft_index proof);
 bool plan_has_learner_at(const struct node *node, const char *raft_addr);
-/* If the plan removes this node, begins to transfer the leadership, so that the cluster need not
- * wait for an election timeout. Returns true if that transfer is in progress. The next leader then
- * proposes the change. */
+/* If the plan removes this node, which is the leader, starts a leadership transfer first.  That
+ * spares the cluster an election timeout, and the next leader proposes the change.  Returns true if
+ * the transfer is in progress. */
 bool plan_yields_first(struct node *node, const struct plan *plan);
 /* Whether the previous membership change is complete, so that a new one may begin. */
 bool plan_can_propose(const struct node *node);

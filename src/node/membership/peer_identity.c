@@ -1,13 +1,13 @@
 /* peer_identity.c - checks that the sender of a message is the member that it claims to be.
  *
- * Each data directory has a random id, its *incarnation*, and the log records the incarnation of
- * each member.  So a node whose disk was wiped cannot come back under its old member id and vote
- * twice.  Even nodes that have never met it detect the change.  This avoids the pitfall listed as
- * B37 in docs/internals/TESTING.md.
+ * A node whose disk was wiped has forgotten its vote.  If it came back under its old member id, it
+ * could vote twice in one term (pitfall B37 in docs/internals/TESTING.md).  To prevent that, each
+ * data directory has a random id, its *incarnation*.  The log records each member's incarnation, so
+ * even a node that has never met the member can detect a new directory.
  *
- * The Raft core already ignores votes and acknowledgements from the wrong incarnation.  In
- * addition, this file answers their sender with a *refusal*, a message that gives the reason.
- * refusals.h says how the refused node reacts. */
+ * The Raft core already ignores votes and acknowledgements from the wrong incarnation.  This file
+ * also answers their sender with a *refusal*, a message that gives the reason.  refusals.h says how
+ * the refused node reacts. */
 #include "peer_identity.h"
 
 #include "../peers.h"
@@ -27,14 +27,14 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A message that refuses a peer begins with one of these words, which tell the peer the reason.
- * Both this node and the peer log the message, so its text must make clear which node it is
- * about. */
+/* When this node refuses a peer, the text of the refusal begins with one of these words, which tell
+ * the peer the reason.  Both nodes log that text, so it must make clear which of the two nodes it
+ * is about. */
 static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
                   RECOVERED[] = "recovered", KNOWN[] = REFUSAL_KNOWN;
 
-/* Writes to `why` the refusal for a member of this node's former cluster, which this node has left
- * through `holdfast recover`. */
+/* Writes to `why` the reason for refusing a peer that belongs to this node's former cluster.  This
+ * node left that cluster through `holdfast recover`. */
 static void refuse_former(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
@@ -69,10 +69,12 @@ static bool has_other_incarnation(const struct node *node, const struct envelope
     return recorded != 0 && recorded != raft_incarnation_of(envelope->incarnation);
 }
 
-/* Returns true if `raft_addr` is the address of another voter in the log's newest configuration.
- * If a voter has moved since then, its new address does not count.  This node's own address does
- * not count either, because a sender that claims it is merely misconfigured, for example with
- * "localhost" on two machines. */
+/* Returns true if the newest configuration in the log lists `raft_addr` as the address of a voter
+ * other than this node.  An address to which a voter has moved since that configuration does not
+ * count.
+ *
+ * This node's own address is excluded because a peer that reports that address as its own is merely
+ * misconfigured, for example with "localhost" on two machines. */
 static bool is_logged_address_of_other_voter(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
@@ -86,9 +88,9 @@ static bool is_logged_address_of_other_voter(const struct node *node, const char
 /* Adds an unknown sender to the table of peers, and returns the new peer.  Returns NULL if the
  * sender cannot be added.
  *
- * Also sends the peer an empty message, which makes the peer check this node's identity.  If the
- * peer knows this node's id with a different data directory, it refuses the message and gives that
- * reason. */
+ * Also sends the new peer an empty message, so that the peer checks this node's identity.  If the
+ * peer has recorded a different data directory for this node's id, the peer refuses the message,
+ * and its refusal tells this node why. */
 static struct peer *add_unknown_peer(struct node *node, const struct envelope *envelope)
 {
     struct peer *peer = NULL;
@@ -105,17 +107,18 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
 static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
-    /* The sender belongs to another cluster, but believes that this node is a member of it.  If
-     * this node has founded its own cluster alone, the sender may be right: this node may have lost
-     * its disk and restarted with its old flags.  To find out, contact the sender, and see which
-     * reason it gives for refusing this node. */
+    /* The sender belongs to another cluster, but believes that this node is a member of that
+     * cluster.  The sender may be right if this node has founded an empty cluster alone, because
+     * this node may have lost its disk and restarted with its old flags.  To find out, connect to
+     * the sender.  The sender will refuse the connection, and the reason that it gives settles the
+     * question. */
     if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
     else if (refusals_is_lone_founder(node))
         add_unknown_peer(node, envelope);
-    /* The sender belongs to another cluster.  Check whether this cluster still lists the sender as
-     * a member, either by its id or by its address.  The address matters because a member that has
-     * replaced an earlier one keeps the address, but gets a new id. */
+    /* The sender belongs to another cluster.  Check whether our cluster still lists the sender as a
+     * member.  Compare addresses as well as ids: the sender may have replaced the member that we
+     * list, and then has the same address but a new id. */
     if (has_other_incarnation(node, envelope) ||
         (!configs_bootstrapping(node) &&
          is_logged_address_of_other_voter(node, envelope->raft_addr))) {
@@ -155,18 +158,18 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
                       envelope->from, envelope->cluster, own->cluster, members);
 }
 
-/* If the sender was removed from the cluster, writes the refusal to `why` and returns true. It does
- * not matter which node the sender meant to reach, because all members that it knew may have been
- * replaced since. */
+/* If the message's sender was removed from the cluster, writes the reason for refusing it to `why`
+ * and returns true.  The check applies even if the message was addressed to another node than this
+ * one, because every member that the sender knew may have been replaced by now. */
 static bool refuse_removed(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct peer *peer = peers_find(node, envelope->from);
     if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
         return false;
-    /* The sender's id was removed, but a voter with another id may now have the sender's address.
-     * In that case the sender is that voter, and has lost its disk.  With an empty data directory
-     * it has derived its id from its address, which gives the id of the original member that it
-     * once replaced. */
+    /* The sender uses the id of a removed member.  If a current voter with a different id is
+     * recorded at the sender's address, the sender is really that voter, and has lost its disk.  A
+     * node with an empty data directory derives its id from its address.  So it has got the id of
+     * the removed member that first had this address. */
     if (is_logged_address_of_other_voter(node, envelope->raft_addr))
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory", REPLACED,
@@ -177,10 +180,12 @@ static bool refuse_removed(struct node *node, const struct envelope *envelope, c
     return true;
 }
 
-/* If the sender's program is too old for the cluster version, writes the refusal to `why` and
- * returns true.  Such a program could not apply the log.  The check uses the cluster version that
- * has been applied.  An entry that raises the version may still be uncommitted, and a leader that
- * runs the older program must be able to overwrite it. */
+/* If the sender runs a Holdfast release that is too old for the cluster version, writes the refusal
+ * to `why` and returns true.  Such a release could not apply the log.
+ *
+ * The check uses the cluster version of the applied configuration, not the latest one in the log.
+ * An entry that raises the version may still be uncommitted, and a leader that runs the older
+ * release must be able to overwrite that entry. */
 static bool refuse_outdated(const struct node *node, const struct envelope *envelope, char *why)
 {
     const struct config_at *applied = &node->configs->at[0];
@@ -196,8 +201,9 @@ static bool refuse_outdated(const struct node *node, const struct envelope *enve
 }
 
 /* Returns true if `id` belonged to the previous member at this node's address.  For a while, peers
- * keep sending that member's messages to this node, and that is not an error.  Also returns true
- * while this node is not yet in the configuration, because it cannot tell then. */
+ * keep sending messages for that member to this node, and that is not an error.  Also returns true
+ * if this node is not in the configuration yet, because it cannot know its predecessor until
+ * then. */
 static bool is_predecessor(const struct node *node, raft_id id)
 {
     if (configuration_slot(configs_current(node), node->config.identity.id) < 0)

@@ -32,9 +32,9 @@ bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster)
     return node->config.n_members > 0 && cluster == cluster_id_of(ids, node->config.n_members);
 }
 
-/* Whether this node certainly has no client data, and so has nothing to lose by stopping. A node
- * that has founded a cluster alone must first catch up after a restart, because its log may hold
- * writes that its state does not show yet. */
+/* Returns true if this node certainly has no client data, and so has nothing to lose by stopping.
+ * For a node that has founded a cluster alone, this is certain only after it has caught up from a
+ * restart.  Until then, its log may hold writes that its state does not show yet. */
 static bool has_no_data(const struct node *node)
 {
     if (configs_bootstrapping(node))
@@ -49,11 +49,12 @@ static bool refuses(const struct node *node, const struct peer *peer)
            node_now(node) < peer->refused_ms + REFUSAL_VALID_MS;
 }
 
-/* Returns true if `peer` counts as a voter when we check whether a majority has refused this node.
+/* Returns true if `peer` counts as a voter when we check whether a majority of the voters has
+ * rejected this node as removed or replaced.
  *
- * A joint configuration may be the last one that a removed node has received.  In that case the
- * voters of the new configuration count.  A node that has lost its state has no configuration, so
- * it counts all members that it remembers. */
+ * A removed node may have received nothing after the joint configuration that removes it.  In a
+ * joint configuration, only the voters of the new half count.  If this node has lost its state, it
+ * has no configuration, so every member that it remembers counts. */
 static bool counts_as_voter(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -104,10 +105,12 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
     bool is_founder = refusals_is_lone_founder(node);
     bool is_empty = has_no_data(node);
     bool says_removed = begins_with(*why, removed_prefix);
-    /* With REFUSAL_KNOWN, the peer says that it is in a different cluster than this node, and that
-     * its cluster still lists this node as a member.  That is expected after `holdfast recover` or
-     * `restore`.  So treat it as a sign that this node was replaced only if this node has no data
-     * or has founded a cluster alone, as happens after the loss of a disk. */
+    /* REFUSAL_KNOWN means that the peer is in a different cluster than this node, and that the
+     * peer's cluster still lists this node as a member.
+     *
+     * That is normal after `holdfast recover` or `restore` on this node.  But it also happens when
+     * this node has lost its disk, and so has no data or has founded a new cluster alone.  Only in
+     * those two cases does the refusal count as a sign that this node was replaced. */
     bool says_replaced = begins_with(*why, REFUSAL_REPLACED) ||
                          ((is_founder || is_empty) && begins_with(*why, REFUSAL_KNOWN));
     if (peer == NULL || !(says_removed || says_replaced))
@@ -125,8 +128,9 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
     return REFUSAL_DISPUTES;
 }
 
-/* While this node's membership is disputed, regularly contacts the peers that refuse it, and ends
- * the dispute once none does.  No timer is needed, because the periodic status reports wake the
+/* Peers may refuse this node's messages because they believe that it was removed or replaced.
+ * While they do (`modes.disputed`), this function contacts them regularly.  It ends the dispute
+ * once no peer refuses this node.  No timer is needed, because the periodic status reports wake the
  * event loop every second. */
 void refusals_run(struct node *node)
 {

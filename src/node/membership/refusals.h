@@ -1,19 +1,20 @@
 /* refusals.h - decides what a node does when peers reject its messages.  A rejection says that the
- * node was removed from the cluster, or that its data directory was replaced by another.
+ * node was removed from the cluster, or that the peer knows this member by a different data
+ * directory.
  *
  * A peer may be faulty, so a single peer must not be able to stop a node that has data:
  *
- *   if this node                         and is rejected by         then it
- *   has no data yet                      any peer                   stops
- *   founded a cluster alone, has data    any peer, for a while      becomes disputed
- *   is any other member                  a majority of the voters   stops
+ *     if this node                         and is rejected by         then it
+ *     has no data yet                      any peer                   stops
+ *     founded a cluster alone, has data    any peer, for a while      becomes disputed
+ *     is any other member                  a majority of the voters   stops
  *
  * A *disputed* node serves no clients, but keeps running.  It contacts the rejecting peer every
  * second, and serves again once the rejections have ended.
  *
- * The second row covers this case: a node founds a cluster alone, and others join later.  The node
- * then loses its disk, and restarts with its old flags, so it founds a second cluster.  The second
- * cluster may accept a write before the first cluster contacts it. */
+ * The second row covers this case.  Node A founds a cluster alone, and B and C join later.  A then
+ * loses its disk and restarts with its old flags, so it founds a second cluster.  A may accept a
+ * write there before B or C contacts it. */
 #ifndef NODE_MEMBERSHIP_REFUSALS_H
 #define NODE_MEMBERSHIP_REFUSALS_H
 
@@ -36,20 +37,24 @@ enum refusal_outcome {
     REFUSAL_PROVES_REPLACEMENT
 };
 
-/* Records that the peer `by` has refused this node with the message `*why`, and returns the
- * conclusion to draw from all recent refusals.  If the result is REFUSAL_PROVES_REMOVAL, `*why` is
- * advanced past the message's first word, "removed". */
+/* Records that the peer `by` has refused to accept this node as a member, with the message `*why`.
+ * Returns what follows from all recent refusals together, for example that this node was removed.
+ * If the result is REFUSAL_PROVES_REMOVAL, `*why` is advanced past the message's first word,
+ * "removed". */
 enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **why);
-/* A node is *disputed*, and serves no clients, while a peer rejects its messages because another
- * cluster lists it as a member.  This function contacts those peers every second, and lets the node
- * serve clients again once no peer has rejected it for a while. */
+/* Call regularly.  Does nothing unless this node is *disputed*: a peer from another cluster rejects
+ * its messages, saying that the other cluster lists this node as a member.  A disputed node serves
+ * no clients.
+ *
+ * This function contacts the rejecting peers every second.  Once no peer has rejected this node for
+ * a while, the node serves clients again. */
 void refusals_run(struct node *node);
 
 /* Whether this node has founded an empty cluster alone, and is still that cluster's only member. */
 bool refusals_is_lone_founder(const struct node *node);
-/* Returns true if `cluster` is the id that this node's initial members would get by founding a new,
- * empty cluster.  That id is computed from their member ids.  A cluster that is restored from a
- * backup has a different id. */
+/* Returns true if `cluster` is the id that a new, empty cluster would get if the initial members in
+ * this node's settings founded it.  A new cluster's id is computed from the ids of its members.  A
+ * cluster restored from a backup has a different id. */
 bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster);
 
 #endif

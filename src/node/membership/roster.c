@@ -1,5 +1,6 @@
-/* roster.c - copies the list of members (the *roster*) from the leader's applied state into a
- * witness's state, which is otherwise empty. */
+/* roster.c - keeps a witness's list of members (the *roster*) up to date.  A witness is a voter
+ * without a log, so it cannot apply membership changes.  Instead, the list is copied from the
+ * leader's applied state into the witness's state, which is otherwise empty. */
 #include "roster.h"
 
 #include "configs.h"

@@ -31,33 +31,36 @@
 static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
 
 struct split {
-    /* When this node measures how long it has had no leader, it ignores the time before this
-     * moment.  This is the start of the process, or the end of the last period in which the node
-     * was fenced (barred from serving; see split_guard.h). */
+    /* The time at which this process started, or at which this node last stopped being fenced
+     * (barred from serving; see split_guard.h).  When the node measures how long it has had no
+     * leader, it counts from this time at the earliest. */
     uint64_t counting_from_ms;
-    /* The start of the current period in which the node has had a leader.  An election of ordinary
-     * length does not end the period.  It is 0 if the node has not had a leader yet, or has been
-     * without one for too long. */
+    /* The time since which this node has had a leader, ignoring gaps no longer than an ordinary
+     * election.  It is 0 if the node has not had a leader yet, or if the current gap is longer than
+     * that. */
     uint64_t serving_ms;
     /* Identifies a newer cluster that was restored or recovered from this cluster's data while this
      * cluster kept serving, as in a recovery drill.  Contact with that newer cluster never makes
      * this node stop serving. */
     struct lineage drill;
-    struct other_cluster other; /* The other cluster that this node was last in contact with. */
-    uint64_t other_ms;          /* When that contact was, or 0 if there has been none. */
-    /* If a newer (restored or recovered) copy of this cluster has answered at the address of one of
-     * our voters, this is that address.  Otherwise it is "".  It is reset to "" once this cluster
-     * has shown that it still has a stable leader. */
+    /* The older or newer copy of this cluster that this node was last in contact with.  `holdfast
+     * recover` and `restore` create newer copies. */
+    struct other_cluster other;
+    uint64_t other_ms; /* The time of the last contact with `other`, or 0 if there has been none. */
+    /* A restore or a recovery creates a newer copy of a cluster.  If a node of such a copy has
+     * answered at the address of one of our voters, this is that address, and otherwise "".  It is
+     * reset to "" once our own cluster has shown that it still has a stable leader. */
     char superseded_at[ADDRESS_MAX + 1];
     struct lineage met; /* Identifies the newer cluster that has answered at `superseded_at`. */
     uint64_t met_ms;    /* When the cluster in `met` first answered. */
-    /* True if this node has logged that a newer cluster is running, and has not yet logged that it
-     * is gone. */
+    /* True if this node has logged that a newer (restored or recovered) copy of its cluster is
+     * running, and has not yet logged that the copy is gone. */
     bool is_logged;
-    /* When this node stopped serving because it met a newer cluster.  If that happened before the
-     * last restart, this is the time at which this process started. */
+    /* When this node stopped serving because it found a restored or recovered copy of its cluster
+     * running.  If the node has restarted since then, this is the time of the restart. */
     uint64_t fenced_ms;
-    /* When a newer cluster last answered, or else when this process started. */
+    /* When a newer cluster (one restored or recovered from this cluster's data) last answered this
+     * node.  If none has answered, this is the time at which this process started. */
     uint64_t newer_answer_us;
 };
 
@@ -69,8 +72,10 @@ static void note_other(struct node *node, const char *raft_addr, bool is_newer)
     split->other_ms = node_now(node);
 }
 
-/* Returns NULL if a member of this cluster has since been heard from at the other cluster's
- * address.  The other cluster must then have left that address. */
+/* Returns the other cluster that this node has run into, or NULL (see split_guard.h).  Unless this
+ * node has stopped serving because of that cluster (`fenced`), the information can go out of date.
+ * It expires after REFUSAL_VALID_MS, or when a member of our own cluster is heard from at the other
+ * cluster's address. */
 const struct other_cluster *split_other_cluster(const struct node *node)
 {
     const struct split *split = node->split;
@@ -87,9 +92,13 @@ const struct other_cluster *split_other_cluster(const struct node *node)
 
 /* ---- on a member of the new cluster */
 
-/* Appends this cluster's origin and founding time to the refusal in `why`, which tells a member of
- * the old cluster that a recovered or restored cluster has replaced it.  A restored cluster that is
- * still waiting for its initial members appends nothing, because it cannot serve yet. */
+/* This node is refusing a peer from another cluster, and `why` holds the text of the refusal.  If
+ * this node's cluster was recovered or restored, appends the id of the original cluster and the
+ * time of the recovery or restore.  A member of the old cluster learns from these that its cluster
+ * has been replaced.
+ *
+ * A restored cluster that is still waiting for its initial members appends nothing, because it
+ * cannot serve yet. */
 void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct lineage *lineage = &node->config.identity.lineage;
@@ -151,10 +160,11 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
     split_run(node);
 }
 
-/* Whether this cluster has been serving since before `holdfast recover` or `restore` created the
- * newer cluster.  If so, this cluster had not lost its majority, and the recovery was only a drill.
+/* `holdfast recover` or `holdfast restore` has created a newer cluster from this cluster's data.
+ * Returns true if this node's cluster was already serving at that time, and has served ever since.
+ * In that case it never lost its majority, so the recovery was only a drill.
  *
- * The test compares the wall clocks of two machines.  A wrong clock does limited harm: it can
+ * The test compares the wall clocks of two machines.  A wrong clock does limited harm.  It can
  * mislead only a member that has a leader, and that member still raises an alarm about the newer
  * cluster. */
 static bool is_drill(const struct node *node)
@@ -207,13 +217,14 @@ static void end_fence(struct node *node, const char *reason)
     log_info("this node is no longer fenced", "why=\"%s\"", reason);
 }
 
-/* Whether a voter of this cluster is back at the address where the newer (recovered or restored)
- * cluster was found.
+/* Returns true if a voter of this node's cluster is back at the address where the newer (recovered
+ * or restored) cluster was found.  Two conditions must hold.
  *
- * The voter must have answered a status report on a connection that this node opened, because an
- * incoming connection can claim any address.  The newer cluster may still hold another voter's
- * address, so the voter's answer must also come an election timeout after that cluster's last
- * answer. */
+ * First, the voter must have answered a status report on a connection that this node opened.  An
+ * incoming connection proves nothing, because it can claim any address.
+ *
+ * Second, the voter's answer must have come more than an election timeout after the newer cluster
+ * last answered.  Otherwise the newer cluster might still be running at another voter's address. */
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
@@ -226,10 +237,10 @@ static bool has_voter_returned(const struct node *node)
     return false;
 }
 
-/* This node is fenced: it has stopped serving because a newer cluster seemed to have replaced its
- * own.  Returns true if a majority of the voters has reported a stable leader since then.  A
- * heartbeat alone would not prove that the cluster still works, because it may come from an old
- * leader that was only suspended. */
+/* Call this on a node that has stopped serving (is fenced) because a newer cluster seemed to have
+ * replaced its own.  Returns true if its own cluster still works: since the node was fenced, a
+ * majority of the voters has reported a stable leader.  A heartbeat alone would not prove that,
+ * because it may come from an old leader that was only suspended. */
 static bool does_majority_serve(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;
@@ -251,21 +262,23 @@ static void review_fence(struct node *node)
         node->split->superseded_at[0] = '\0';
         node->modes.abstains = false;
     } else if (does_majority_serve(node)) {
-        /* The newer copy of the cluster may still be running, so leave `abstains` set.  This node
-         * then stays out of elections until split_run sees that it has a stable leader. */
+        /* The restored or recovered cluster that made this node stop serving may still be running,
+         * so leave `abstains` set.  This node then stays out of elections until split_run sees that
+         * the node's own cluster has a stable leader. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }
 
-/* A cluster that was restored or recovered from this one may supersede it.  Once such a newer
- * cluster has answered, this function decides whether this node keeps serving or is fenced (stops
- * voting and serving).
+/* Decides whether this node keeps serving or is fenced (stops voting and serving), after a newer
+ * cluster has answered it.  A newer cluster is one that was restored or recovered from this node's
+ * cluster, and may have replaced it.
  *
- * The node keeps serving only if its own cluster has a stable leader.  The leader must have lasted
- * for the longest time that an election may take, counted from each of two events:
- *   - Its election.  When a partition heals, an election can finish just before the newer
- *     cluster answers.
- *   - The newer cluster's first answer.  A member takes a while to notice a dead leader.
+ * The node keeps serving only if its own cluster has a stable leader.  That takes two conditions,
+ * where T is the longest time that an election may take:
+ *   - The leader was elected at least T ago.  This rules out a leader that was elected only
+ *     when a partition healed, just before the newer cluster answered.
+ *   - There is still a leader T after the newer cluster first answered.  This rules out a dead
+ *     leader whose absence this node has not noticed yet.
  *
  * This function needs no timer, because the status reports wake the event loop every second. */
 void split_run(struct node *node)

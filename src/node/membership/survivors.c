@@ -1,7 +1,9 @@
-/* survivors.c - detects that a new cluster, which lacks this node's data, has formed at the
- * addresses of the voters in this node's configuration.  This node is then a *survivor* of the
- * earlier cluster.  This file also stores the reports that other survivors send.  survivors.h has
- * an example. */
+/* survivors.c - detects that a new cluster has formed at the addresses of this node's voters, for
+ * example after they lost their disks.  This node is then a *survivor*: it still has the earlier
+ * cluster's data, which the new cluster lacks.
+ *
+ * This file also stores the reports with which survivors make themselves known.  survivors.h has an
+ * example. */
 #include "survivors.h"
 
 #include "../peers.h"
@@ -17,9 +19,11 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Reports about survivors.  A survivor is a member of an earlier cluster that has found a new
- * cluster at the address of one of its voters.  Most nodes never get such a report, so this struct
- * is allocated when the first report arrives. */
+/* The reports that this node has received about survivors.  A survivor is a member of an earlier
+ * cluster.  It has found that a new cluster now runs at the address of one of the earlier cluster's
+ * voters.
+ *
+ * Most nodes never get such a report, so this struct is allocated when the first report arrives. */
 struct survivors {
     uint32_t n;
     struct survivor_report {
@@ -31,10 +35,10 @@ struct survivors {
 
 /* ---- has another cluster taken over the address of one of this node's voters? */
 
-/* Returns true if this node currently uses `raft_addr` to reach a voter.  The address may come from
- * the voter's own message instead of from the log.  Such an address is good enough for raising an
- * alarm.  split_guard.c, which can stop this node from serving, trusts only addresses from the
- * log. */
+/* Returns true if this node currently uses `raft_addr` to reach a voter.  The address need not be
+ * recorded in the log: it may merely be one that the voter has stated in a message.  That is
+ * reliable enough here, because this file only raises an alarm.  In contrast, split_guard.c can
+ * stop this node from serving, so it trusts only addresses from the log. */
 static bool is_current_address_of_voter(const struct node *node, const char *raft_addr)
 {
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
@@ -46,10 +50,10 @@ static bool is_current_address_of_voter(const struct node *node, const char *raf
 /* Returns true if `occupant`, the node that answers at a voter's address, is not a member of this
  * cluster.
  *
- * A matching cluster id is not enough: the id is computed from the founding members' addresses, so
- * a new cluster on the same addresses has the same id.  But within one cluster, a member id is
- * never used with a second data directory (incarnation), and is never used again after the member's
- * removal. */
+ * A matching cluster id does not prove membership.  That id is computed from the founding members'
+ * addresses, so a new cluster on the same addresses has the same id.  The occupant is therefore
+ * also an outsider if its member id is recorded with another data directory (incarnation), or
+ * belongs to a removed member.  Neither can happen within one cluster. */
 static bool is_outsider(const struct node *node, const struct occupant *occupant)
 {
     raft_incarnation recorded = configs_incarnation(node, occupant->id);
@@ -58,17 +62,20 @@ static bool is_outsider(const struct node *node, const struct occupant *occupant
            statemachine_was_removed(node->sm, occupant->id);
 }
 
-/* Returns true if `occupant`, the node that answers at a voter's address, belongs to a second
- * cluster that should be reported.  A single wiped or removed node is not such a cluster: it has no
- * leader, and stops when the members refuse it.  A running cluster created by `holdfast recover` or
- * `holdfast restore` is not reported either, because split_guard.c handles that case. */
+/* `occupant` is the node that answers at the address of one of this cluster's voters.  Returns true
+ * if it belongs to a second cluster that should be reported.
+ *
+ * A single wiped or removed node does not count as a cluster, because it has no leader, and stops
+ * when the members refuse it.  A running cluster that `holdfast recover` or `holdfast restore` has
+ * created does not count either, because split_guard.c handles that case. */
 static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
 {
     if (!is_outsider(node, occupant))
         return false;
     if (occupant->bootstrapping)
-        /* The other cluster is still forming.  It counts as a rival only if it was restored or
-         * recovered, because it may then be waiting for this node. */
+        /* The cluster of `occupant` is still forming.  Report it only if it was created by a
+         * restore or a recovery (`has_lineage`), because it may then be waiting for this node to
+         * join. */
         return occupant->has_lineage;
     bool has_other_id = occupant->cluster != node->config.identity.cluster;
     return occupant->has_leader && !(has_other_id && occupant->has_lineage);
@@ -110,8 +117,9 @@ static void log_alarm(const struct node *node, const struct survivor *survivor)
                   "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
 }
 
-/* Records a report from a survivor, which is a member of an earlier cluster.  That cluster had at
- * most MEMBERS_MAX members, so reports from any further addresses are ignored. */
+/* Records a report from a survivor: a member of an earlier cluster that has found a new cluster
+ * running at the earlier one's addresses.  The latest report of each raft address is kept.  A
+ * cluster has at most MEMBERS_MAX members, so reports from more addresses than that are ignored. */
 void node_note_survivor(struct node *node, const struct survivor *survivor)
 {
     if (node->survivors == NULL)
@@ -131,12 +139,14 @@ void node_note_survivor(struct node *node, const struct survivor *survivor)
     }
 }
 
-/* Returns true if a report that a second cluster exists should be dropped.  A report expires unless
- * it is repeated.  It is also dropped once a member of this cluster runs at the other cluster's
- * address, so that `holdfast doctor` does not repeat advice that has been followed.
+/* `report` says that a second cluster exists besides this node's own.  Returns true if the report
+ * should be dropped.  That happens in two cases:
+ *   - The report has not been repeated in time, and has expired.
+ *   - A member of this node's cluster now runs at the second cluster's address.  The conflict is
+ *     then resolved, and `holdfast doctor` should stop reporting it.
  *
- * A node that is still bootstrapping only lets reports expire.  It has not recorded the members'
- * data directories yet, so it would mistake the other cluster's node for a member. */
+ * The second case does not apply while this node is bootstrapping.  It has not recorded the ids of
+ * the members' data directories yet, so it would mistake the second cluster's node for a member. */
 static bool is_obsolete(const struct node *node, const struct survivor_report *report)
 {
     const struct survivor *survivor = &report->survivor;
@@ -150,8 +160,8 @@ static bool is_obsolete(const struct node *node, const struct survivor_report *r
     return false;
 }
 
-/* This function needs no timer of its own, because the periodic status reports wake the event loop
- * every second. */
+/* Runs in each iteration of the event loop.  It needs no timer, because the periodic status reports
+ * wake the loop every second. */
 void survivors_run(struct node *node)
 {
     struct survivors *all = node->survivors;

@@ -4,14 +4,15 @@
  * Example: a cluster starts with A, B and C, and later adds D and E.  Then A, B and C lose their
  * disks, and restart before D and E do.  With their old flags they form a new, empty cluster, which
  * even has the same cluster id.  D and E are the *survivors*: they have the data, but no majority.
- * A member also becomes a survivor if the other members restore a backup for a second time while
- * this member keeps its data directory.
  *
- * Only a survivor can detect this situation, because only its log records which data directories
+ * A member also becomes a survivor if it keeps its data directory while the other members restore a
+ * backup for a second time.
+ *
+ * Only a survivor can detect the new cluster, because only its log records which data directories
  * the voters had before.  When a voter is silent, the survivor asks which node now runs at the
- * voter's address (src/server/bootstrap/locate_members.c), and reports itself to that node.  Both
- * clusters then list the survivors in /status.  If the new cluster has a leader, both also raise
- * the alarm `split`.
+ * voter's address (src/server/bootstrap/locate_members.c), and reports itself to that node.  The
+ * old and the new cluster then list the survivors in /status.  If the new cluster has a leader,
+ * both clusters also raise the alarm `split`.
  *
  * The reports only inform the operator.  They never affect a vote, stop a node or change data.
  * node.h declares the functions that the server calls. */
@@ -22,11 +23,12 @@
 
 #include <holdfast/node.h>
 
-/* Forgets the members of an earlier cluster ("survivors") that have stopped reporting to this node.
- * Logs a message when the alarm `split` ends. */
+/* Drops outdated reports about survivors (members of an earlier cluster that still have its data).
+ * If that ends the alarm `split`, which warns of a second cluster, logs a message. */
 void survivors_run(struct node *node);
-/* Returns true if the alarm `split` should be raised, because some node has recently reported that
- * a voter's address is in use by a second cluster that has its own leader. */
+/* Returns true if the alarm `split` should be raised.  That is so if a member of an earlier cluster
+ * has recently reported that a new cluster now runs at the address of one of its voters, and has
+ * elected a leader. */
 bool survivors_alarm_is_due(const struct node *node);
 /* Copies the known survivors (members of an earlier cluster that still have its data) to `out`,
  * which must have MEMBERS_MAX elements.  Returns their number. */

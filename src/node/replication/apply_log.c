@@ -28,24 +28,25 @@
 #include <inttypes.h>
 
 enum {
-    /* A node flushes early when it has applied nothing for 1/IDLE_FLUSH_PART of the flush interval,
-     * or for IDLE_FLUSH_MS if that is shorter. */
+    /* A node flushes applied changes to disk before the flush interval ends if it has been idle for
+     * a while.  The required idle time is the flush interval divided by IDLE_FLUSH_PART, but at
+     * most IDLE_FLUSH_MS. */
     IDLE_FLUSH_PART = 10,
     IDLE_FLUSH_MS = 500,
-    /* A flush rewrites about ten pages, however little has changed. To spare the disk, early
-     * flushes of less than SMALL_FLUSH_BYTES are limited to one per flush interval on average, and
-     * to SMALL_FLUSH_BURST in a row. */
+    /* A flush rewrites about ten pages, however little has changed.  So to spare the disk, an idle
+     * node limits how often it flushes less than SMALL_FLUSH_BYTES.  It may do so SMALL_FLUSH_BURST
+     * times in a row, but on average only once per flush interval. */
     SMALL_FLUSH_BYTES = 64 * 1024,
     SMALL_FLUSH_BURST = 4,
     /* After a crash, all entries since the last flush are applied again. These limits force a flush
      * before that would take more than about a second. */
     REPLAY_ENTRIES_MAX = 300 * 1000,
     REPLAY_BYTES_MAX = 256 * 1024 * 1024,
-    /* The state's pages are prefetched from disk for at most this many entries beyond the last
-     * applied entry. */
+    /* The node prefetches the state's pages that upcoming log entries will need.  It looks at most
+     * this many entries past the last applied entry. */
     PREFETCH_ENTRIES_MAX = 1024,
-    /* At most this many prefetch reads may be pending, because page reads for clients have to queue
-     * behind them. */
+    /* At most this many page reads for prefetching may be pending.  Otherwise the page reads for
+     * client requests would wait too long behind them. */
     PREFETCH_PAGES_MAX = 256,
 };
 
@@ -67,7 +68,8 @@ struct applying {
     raft_index job_applied;
     bool submitted;
     uint64_t submitted_us;
-    /* The last log entry for which we have prefetched the state's pages from disk. */
+    /* The index of the last log entry for which we have prefetched the state pages that applying it
+     * will need. */
     raft_index prefetched;
     /* The total size of the entries applied since the state's last flush began.  After a crash,
      * they would have to be applied again. */
@@ -114,9 +116,9 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
     enum err err = statemachine_apply_part(node->sm, &record, &work, &result, &done);
     uint64_t spent = granted - work;
     node->work = log_writer_should_yield(node, index) ? 0 : node->work - spent;
-    /* ERR_FOREIGN means that this program does not understand the entry.  Such an entry cannot be
-     * in an intact log, because entries are checked before they are stored, and again at each
-     * start.  So the log must be damaged. */
+    /* ERR_FOREIGN means that this release of Holdfast does not understand the entry.  But entries
+     * are checked before they are stored, and again at each start.  So the log must have been
+     * damaged since then. */
     if (err == ERR_FOREIGN)
         panic(EXIT_STATUS_CORRUPT,
               "log entry %" PRIu64 " has %s; stopping and leaving the data untouched", index,
@@ -225,8 +227,8 @@ static bool is_replay_too_long(const struct node *node)
 uint64_t apply_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;
-    /* A flush that is in progress, or waits for the log, needs no timer: the writer threads wake
-     * the node when they finish. */
+    /* No timer is needed while a flush is in progress, or is waiting for a log write.  The writer
+     * threads wake the node when they finish. */
     if (applying->job != NULL || !modes_can_flush(node) || !statemachine_unsaved(node->sm))
         return UINT64_MAX;
     /* The first flush of the state is urgent.  If a newly joined node restarted before that flush,
@@ -248,8 +250,9 @@ void apply_flush(struct node *node)
         if (is_flush_small(node) && node_now(node) >= idle_deadline(node))
             applying->refilled_ms =
                 max_u64(applying->refilled_ms, node_now(node)) + node->config.flush_ms;
-        /* Store this node's security settings in the state with every flush, because installing a
-         * snapshot replaces them with the settings of the snapshot's sender. */
+        /* The state records whether this node requires authentication and TLS between peers.  Store
+         * those settings again with every flush, because installing a snapshot overwrites them with
+         * the settings of the node that sent the snapshot. */
         statemachine_set_protections(node->sm, node->config.protections);
         applying->job = statemachine_seal(node->sm, &applying->job_applied);
         applying->replay_bytes = 0;

@@ -13,18 +13,20 @@
 
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
-    /* The most memory that one unit of processor work (`node->work`) can add to a flush.  It covers
-     * the bytes that the work adds to the write buffer, and the LMDB pages for those bytes. */
+    /* The most bytes that one unit of processor time (`node->work`, about 50 ns) can add to the
+     * memory that a flush needs.  This counts the changes that are added to the write buffer in
+     * that time, and the LMDB pages that will hold those changes. */
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES,
 };
 
-/* Thresholds for the memory of the buffered changes that are not being flushed yet.  Each is in
- * eighths of --write-buffer. */
+/* Thresholds for the memory needed to buffer and flush new changes, not counting the changes of a
+ * flush that is already running.  Each threshold is in eighths of --write-buffer. */
 enum {
-    /* At this size, deleting old versions pauses if a flush is running. */
+    /* At this size, the deletion of old key versions pauses while an earlier flush is still
+     * running. */
     SWEEP_DURING_FLUSH_EIGHTHS = 3,
     FLUSH_DUE_EIGHTHS = 5,     /* At this size a flush is due. */
-    OPEN_PART_MAX_EIGHTHS = 6, /* At this size no more entries are applied. */
+    OPEN_PART_MAX_EIGHTHS = 6, /* At this size, the node stops applying log entries. */
 };
 
 static uint64_t eighths_of_budget(const struct node *node, unsigned eighths)
@@ -46,8 +48,9 @@ static uint64_t memory_bytes(const struct node *node, const struct buffer_usage 
     return buffer->bytes + new_pages_bytes + rewritten_bytes(node, buffer) + read_to_free_bytes;
 }
 
-/* The open part of the write buffer, which takes new changes, may use only three quarters of
- * --write-buffer.  The last quarter is left for the changes that are applied while that part is
+/* Returns how much of the budget `work` may be spent without overfilling the write buffer.  The
+ * open part of the buffer, which takes new changes, may use only three quarters of --write-buffer.
+ * The last quarter is left for the changes that are applied while the first three quarters are
  * being flushed. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work)
 {
@@ -61,10 +64,11 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
     return left == 0 ? 0 : min_u64(work, 1 + left / WORK_FLUSH_BYTES);
 }
 
-/* Returns how much of the budget `work` may be spent on a sweep, the deletion of old versions.  A
- * sweep could fill the write buffer at once, and clients' writes would then wait for one flush
- * after another.  So a sweep stops when the buffer is full enough for a flush.  During a flush, a
- * sweep may fill only half as much of the buffer as writes may. */
+/* Returns how much of the time budget `work` may be spent on a sweep, the deletion of old versions.
+ *
+ * An unlimited sweep would keep the write buffer full, and clients' writes would then wait for one
+ * flush after another.  So a sweep stops at the buffer size at which a flush is due.  While a flush
+ * is running, the sweep stops earlier, at half the size that clients' writes may reach. */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -77,9 +81,12 @@ uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
     return left == 0 ? 0 : flush_limit_work(node, min_u64(work, 1 + rows * WORK_ROW_MIN));
 }
 
-/* A flush is due when memory runs short, or when it would consist mostly of data to append to the
- * history.  A delay saves disk writes only for existing pages, which may change again.  Appended
- * pages are written once in any case, so a delay would only make the flush longer. */
+/* A flush is due when the write buffer's memory runs short.  It is also due when most of the data
+ * to flush would be appended to the history.
+ *
+ * Delaying a flush saves disk writes only if the same existing pages change again meanwhile.
+ * Appended pages are written only once in any case, so for them a delay would just make the flush
+ * longer. */
 bool flush_is_due(const struct node *node)
 {
     struct buffer_usage open, sealed;

@@ -16,7 +16,8 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work);
 /* Returns how much of `work` (processor time, in the units of node->work) may be spent on deleting
  * old versions of keys. Part of the write buffer stays free for the writes of clients. */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work);
-/* Whether to flush now, because a later flush would need too much memory or take too long. */
+/* Returns true if the write buffer should be flushed now, because a later flush would need too much
+ * memory or take too long. */
 bool flush_is_due(const struct node *node);
 
 #endif

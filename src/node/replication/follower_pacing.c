@@ -1,15 +1,15 @@
 /* follower_pacing.c - chooses the followers that get new entries immediately.
  *
- * An entry is committed once a majority has it. The leader sends it without delay to as many
- * followers as that takes, and chooses those that acknowledge fastest. Entries for the other
- * followers are delayed by up to config.linger_ms, so that several of them share one message and
- * one disk flush.
+ * An entry is committed once a majority has it.  So the leader sends new entries at once only to as
+ * many followers as a majority needs, and chooses those that acknowledge fastest.  Entries for the
+ * other followers are delayed by up to config.linger_ms, so that several entries share one message
+ * and one disk flush.
  *
- * Example: of three nodes, the leader and one follower are a majority. If B acknowledges in 1 ms
- * and C in 3 ms, B gets each entry at once, and C gets batches.
+ * Example: in a cluster of three, the leader and one follower are a majority.  If follower B
+ * acknowledges in 1 ms and follower C in 3 ms, B gets each entry at once, and C gets batches.
  *
- * The choice affects latency only. If B turns slow, one or two commits take linger_ms longer, and
- * then C takes its place. */
+ * The choice affects latency only.  If B turns slow, one or two commits take linger_ms longer, and
+ * then C takes B's place. */
 #include "follower_pacing.h"
 
 #include "../membership/configs.h"
@@ -18,8 +18,8 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/configuration.h>
 
-/* A follower that is more than this many entries behind is not chosen to get new entries
- * immediately. */
+/* The leader sends new entries at once only to the followers that it needs for a commit.  A
+ * follower that is more than this many entries behind is not chosen as one of them. */
 enum { LAG_MAX = 16 * 1024 };
 
 void pacing_sent(struct node *node, struct peer *peer, raft_index last)
@@ -44,8 +44,9 @@ static bool keeps_up(const struct node *node, const struct raft_progress *progre
            progress->match + LAG_MAX >= raft_last_index(node->raft);
 }
 
-/* Returns how many followers must acknowledge an entry to commit it. Returns UINT32_MAX, so that no
- * follower is delayed, during a joint configuration or if the leader is not a voter. */
+/* Returns how many followers must acknowledge an entry to commit it.  Only that many followers get
+ * new entries at once, and the others get them in delayed batches.  During a joint configuration,
+ * or if the leader is not a voter, returns UINT32_MAX so that no follower is delayed. */
 static uint32_t followers_needed(const struct node *node)
 {
     const struct configuration *current = configs_current(node);

@@ -20,8 +20,8 @@ static const char ROW[] = "promised_ms";
 
 struct promise {
     uint64_t started_ms;
-    /* For how long this node may promise its leader not to vote for another node.  This is the
-     * value that is stored on disk. */
+    /* A follower promises its leader not to vote for another node for some time.  This is the
+     * longest promise that this node may make.  It equals the value that is stored on disk. */
     uint32_t longest_ms;
     bool saving;
 };

@@ -15,14 +15,16 @@ void promise_start(struct node *node);
  * time that this node may promise.  After a restart, the node must wait this long before it
  * votes. */
 uint32_t promise_longest_ms(const struct node *node);
-/* Stores the configured election timeout as the value of promise_longest_ms.  A value lower than
- * the stored one is saved only once the promises made before the restart have expired. */
+/* Saves the configured minimum election timeout to disk as the new value of promise_longest_ms, if
+ * the two differ.  A higher value is saved at once.  A lower value is saved only after the promises
+ * that this node made before its restart have expired. */
 void promise_expire(struct node *node, uint64_t now_ms);
-/* Writes the value of promise_longest_ms to disk again, unchanged, unless that write is already
- * pending.  probation.c uses this harmless write to measure the speed of an idle disk. */
+/* Rewrites the stored value of promise_longest_ms without changing it, unless such a write is
+ * already pending.  probation.c needs this harmless write to measure the speed of an otherwise idle
+ * disk. */
 void promise_save_again(struct node *node);
-/* Call this for every finished log write.  Jobs that leader_promise.c did not submit are
- * ignored. */
+/* Tells leader_promise.c that a write to the Raft log has finished.  Call this for every write.
+ * The function ignores jobs that other modules submitted. */
 void promise_saved(struct node *node, const struct log_job *job);
 
 #endif

@@ -28,16 +28,17 @@
 enum {
     STEP_ENTRIES = 512, /* One write of the log drops at most this many entries. */
     KEEP_PART = 4, /* Entries kept for lagging followers may fill 1/KEEP_PART of the log's space. */
-    /* While a snapshot is being sent, the log keeps the entries that follow the snapshot.  Their
-     * size is limited to FETCH_KEEPS times the bytes that the log normally keeps, or to
-     * SNAPSHOT_KEEPS times the snapshot's size, whichever is larger. */
+    /* While a snapshot is being sent, the log keeps the entries that follow the snapshot, up to a
+     * size limit.  The limit is the larger of these two values:
+     *   FETCH_KEEPS    * the bytes that the log normally keeps
+     *   SNAPSHOT_KEEPS * the snapshot's size */
     FETCH_KEEPS = 4,
     SNAPSHOT_KEEPS = 2,
-    /* If a reachable follower still needs old entries, the log keeps up to this many times as many
-     * entries as it would otherwise. */
+    /* A reachable follower may still need entries that the log would normally drop.  For that
+     * follower, the log keeps up to FOLLOWER_KEEPS times its normal number of entries. */
     FOLLOWER_KEEPS = 2,
-    /* Old entries are dropped in batches.  The smallest batch is 1/GOAL_STEP_PART of the number of
-     * entries that the log keeps, or GOAL_STEP_MAX entries if that is less. */
+    /* Old entries are dropped in batches.  The minimum size of a batch is the number of retained
+     * entries divided by GOAL_STEP_PART, but no more than GOAL_STEP_MAX. */
     GOAL_STEP_PART = 10,
     GOAL_STEP_MAX = 10000,
     /* The average size of an entry counts as unknown while the log has fewer entries than this. */
@@ -49,9 +50,9 @@ enum {
 struct compaction {
     raft_index goal; /* The entries up to this index may be dropped. */
     raft_index base; /* The entries up to this index are already dropped, or are being dropped. */
-    /* The inputs from which `goal` was last computed.  `checked_durable` is the index of the last
-     * entry that had been flushed to the state's file.  `checked_sample_ms` is the time at which
-     * the free disk space had been measured. */
+    /* These two fields record the inputs from which `goal` was last computed.  `checked_durable` is
+     * the index of the last entry that was flushed to the state's file at that time.
+     * `checked_sample_ms` is the time of the measurement of free disk space that was used. */
     raft_index checked_durable;
     uint64_t checked_sample_ms;
 };
@@ -64,8 +65,8 @@ void compact_start(struct node *node, raft_index base)
 }
 
 /* `goal` is the index up to which the log is to be compacted.  Returns `goal`, lowered if necessary
- * so that the log keeps the entries that reachable followers still need.  Ignores followers whose
- * log ends before `floor`. */
+ * so that the log keeps the entries that reachable followers still need.  A follower whose match
+ * index is below `floor` is too far behind, and no entries are kept for it. */
 static raft_index retain_for_followers(struct node *node, raft_index goal, raft_index floor)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -87,10 +88,12 @@ static uint64_t saturating_product(uint64_t value, uint64_t factor)
     return value < UINT64_MAX / factor ? value * factor : UINT64_MAX;
 }
 
-/* `goal` is the index up to which the log would be compacted.  Returns it, lowered to keep the
- * entries after a snapshot that a follower is fetching.  Without those entries, the follower would
- * need another snapshot as soon as this one arrived.  The entries are kept only up to a size limit,
- * which grows with the snapshot's size so that a long transfer can succeed. */
+/* The log is about to be compacted up to the index `goal`.  If a follower is fetching a snapshot,
+ * returns a lower index, so that the entries after that snapshot are kept.  Otherwise the follower
+ * would need another snapshot as soon as this one arrived.
+ *
+ * The entries are kept only up to a size limit.  The limit grows with the snapshot's size, so that
+ * a long transfer can succeed. */
 static raft_index retain_for_snapshots(struct node *node, raft_index goal, uint64_t keep_bytes,
                                        uint64_t entry_bytes)
 {
@@ -110,9 +113,9 @@ static void move_goal(struct node *node)
     struct compaction *c = node->compaction;
     const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable(node->sm);
-    /* Recompute `goal`, the index up to which the log is compacted, only after a flush of the state
-     * or a new measurement of the disk.  The measurements are periodic, so this also notices
-     * followers that have caught up. */
+    /* Recompute `goal`, the index up to which the log may be compacted, only after a flush of the
+     * state or a new measurement of free disk space.  Disk space is measured periodically, so
+     * `goal` also advances soon after a lagging follower has caught up. */
     if (durable == c->checked_durable && sample->at_ms == c->checked_sample_ms)
         return;
     c->checked_durable = durable;
@@ -154,8 +157,8 @@ bool compact_through(struct node *node, raft_index last)
     return c->base >= last && !log_writer_is_dropping(node);
 }
 
-/* Drops old log entries if that is due.  It tells the Raft core before it drops them, so that the
- * core never asks to send an entry that is gone. */
+/* Drops old log entries if a compaction is due.  The Raft core is told before the entries are
+ * dropped, so that it never asks to send an entry that is gone. */
 void compact_run(struct node *node)
 {
     struct compaction *c = node->compaction;
@@ -165,9 +168,10 @@ void compact_run(struct node *node)
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
     raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
-    /* The Raft core remembers only a limited number of terms, so it may already have forgotten the
-     * entries up to `core_base`.  A step cannot end among those entries, because the term of its
-     * last entry must be known.  So drop all of them in one step. */
+    /* Old entries are dropped in steps, and the term of each step's last entry must be known.  But
+     * the Raft core remembers only a limited number of terms, so it may have forgotten the terms of
+     * the entries before `core_base`.  If this step would end among those entries, extend it to
+     * `core_base`. */
     raft_index core_base = raft_first_index(node->raft) - 1;
     if (last < core_base && core_base <= c->goal)
         last = core_base;

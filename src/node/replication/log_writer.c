@@ -41,12 +41,13 @@ struct log_writer {
     /* A ring buffer of the Raft core's writes that are not durable yet, oldest first. */
     struct unfinished {
         raft_ticket ticket;
-        /* The entries that the write stores. `first` is 0 if it changes no entries. */
+        /* The indexes of the first and last entry that the write stores.  `first` is 0 if the write
+         * changes no entries. */
         raft_index first, last;
         uint64_t since_ms;
     } writes[LOG_WRITES_MAX];
-    /* `writes` is a ring buffer with `node->n_log_writes` elements.  This is the index of the
-     * oldest. */
+    /* The index of the oldest pending write in the ring buffer `writes`.  `node->n_log_writes`
+     * slots are in use. */
     uint32_t head;
     /* Unless this is 0, the next write also deletes the entries up to this index. */
     raft_index drop_index;
@@ -103,7 +104,8 @@ static void tail_truncate(struct tail *tail, raft_index first)
         tail->first = first;
 }
 
-/* Removes the oldest entries while the tail is too large, but none after the index `durable`. */
+/* While `tail`, the in-memory copy of the newest log entries, is too large, drops its oldest entry.
+ * Entries after the index `durable` are always kept. */
 static void tail_trim(struct tail *tail, raft_index durable)
 {
     while (tail->n > 0 && tail->first <= durable &&
@@ -132,8 +134,8 @@ void log_writer_stop(struct node *node)
 
 static void attach_drop(struct log_writer *w, struct log_job *job)
 {
-    /* A job that installs a snapshot has `base` set, and deletes more old entries than the
-     * scheduled drop would.  So cancel the drop. */
+    /* A deletion of old log entries (a drop) may be scheduled.  If `base` is already set, this job
+     * installs a snapshot, which deletes more entries than the drop would.  So cancel the drop. */
     if (job->base != 0)
         w->drop_index = 0;
     if (w->drop_index == 0 || w->is_drop_in_flight)
@@ -187,10 +189,10 @@ const char *log_writer_saved_row(const struct log_job *job, const char *key)
     return job->n_meta == 1 && strcmp(job->meta[0].key, key) == 0 ? job->meta[0].text : NULL;
 }
 
-/* Advances node->durable, given a finished write that ended at the index `last`. A later write that
- * is still pending may replace some of those entries, and its own entries are not durable yet. So
- * node->durable stays below the first index of every pending write (pitfall B16 in
- * docs/internals/TESTING.md). */
+/* Advances node->durable after a log write that ended at the index `last` has finished.  A later
+ * write that is still pending may overwrite some of the entries up to `last`, and the replacements
+ * are not durable yet.  So node->durable stays below the first index of every pending write
+ * (pitfall B16 in docs/internals/TESTING.md). */
 static void note_durable(struct node *node, raft_index last)
 {
     const struct log_writer *w = node->log_writer;
@@ -212,8 +214,9 @@ void log_writer_done(struct node *node, const struct log_job *job)
         w->written_ms = node_now(node);
         w->write_us = moving_average(w->write_us, took_us);
     }
-    /* Check whether this job has deleted old entries.  A job that installs a snapshot also sets
-     * `base`, but it has `meta` rows, and a deletion has none. */
+    /* Check whether this job has deleted old entries from the start of the log.  Two kinds of job
+     * set `base`: such a deletion, and the installation of a snapshot.  Only the installation also
+     * writes `meta` rows. */
     if (job->base != 0 && job->n_meta == 0) {
         w->is_drop_in_flight = false;
         node->stats.compactions++;

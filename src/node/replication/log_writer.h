@@ -50,8 +50,8 @@ void log_writer_drop(struct node *node, raft_index base, raft_term base_term);
 /* Returns true if log_writer_drop has scheduled a deletion that has not yet been passed to the
  * writer thread. */
 bool log_writer_is_dropping(const struct node *node);
-/* If no other write is pending, submits a scheduled deletion of old entries as a write of its own.
- * Call at the end of a loop iteration. */
+/* Submits the deletion that log_writer_drop has scheduled as a separate write, if no other log
+ * write is pending.  Call this at the end of a loop iteration. */
 void log_writer_flush(struct node *node);
 
 /* Calls `fn` with each record from the index `first` on, until `fn` returns false or the log ends.

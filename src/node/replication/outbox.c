@@ -1,9 +1,9 @@
-/* outbox.c - holds the Raft core's messages until the log writes that they depend on are durable,
- * and then encodes and sends them.
+/* outbox.c - holds back the Raft core's messages until the log writes that they depend on are
+ * durable, and then encodes and sends them.
  *
- * An append message of the core only names a range of indexes. This file reads those entries, and
- * splits them into frames of limited size. If it sends only part of the range, it notes that in
- * peer->truncated_at, and the core sends the rest later. */
+ * When the core produces an AppendEntries message, it gives only a range of log indexes.  This file
+ * reads the entries in that range, and splits them into network frames of limited size.  If only
+ * part of the range is sent, peer->truncated_at records that, and the core sends the rest later. */
 #include "outbox.h"
 
 #include "../membership/lost_writes.h"
@@ -21,12 +21,13 @@
 #include <string.h>
 
 enum {
-    /* At most this many messages wait for a log write. Beyond that, the oldest one is dropped. */
+    /* At most this many outgoing Raft messages are held back until a log write is durable.  Beyond
+     * that, the oldest message is dropped. */
     HELD_MAX = 1024,
     /* The size limit of one append frame. A larger entry gets a frame of its own. */
     FRAME_BYTES_MAX = 1024 * 1024,
-    /* The size at which an append ends early if the follower is being probed, which means that the
-     * leader is still searching for the point where their logs match. */
+    /* The size limit of an append while the leader is still searching for the point where the
+     * follower's log matches its own ("probing"). */
     PROBE_BYTES = 64 * 1024,
 };
 
@@ -71,10 +72,11 @@ static void append_flush(struct append *append)
     append->frame_bytes = 0;
 }
 
-/* Returns true if the append has reached PROBE_BYTES and the follower is being probed, which means
- * that the leader does not know where their logs match.  The append should then end early.  Once
- * the first frame is acknowledged, the Raft core resends all later entries anyway, so sending them
- * now would waste time on a slow link. */
+/* Returns true if the append should end early, because it has reached PROBE_BYTES and is only a
+ * probe.  The leader probes a follower while it does not know where their logs match.
+ *
+ * As soon as the follower acknowledges the probe's first frame, the Raft core resends all entries
+ * after that frame.  So sending those entries now as well would waste time on a slow link. */
 static bool is_large_probe(const struct append *append)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -90,9 +92,9 @@ static bool is_large_probe(const struct append *append)
 /* Adds one record to the outgoing frame, and sends the frame when it is full.  Returns false to
  * stop reading records.
  *
- * The frame points to its records, and a record from disk is valid only until the disk read ends.
- * So the frame is also sent after the last record from disk, before any in-memory records are
- * added. */
+ * Records come first from the disk, and then from the in-memory tail of the log.  The frame only
+ * points to its records, and a record from disk becomes invalid when the disk read ends.  So the
+ * frame is also sent right after the last record from disk. */
 static bool append_add(void *arg, raft_index index, struct slice record)
 {
     struct append *append = arg;
@@ -117,13 +119,13 @@ static bool append_add(void *arg, raft_index index, struct slice record)
     return append->left > 0;
 }
 
-/* Returns true if the send queue to the follower is so long that further entries should stay in the
- * log for now.  The Raft core limits the number of messages in flight, but not their size.  On a
- * slow link the queue would overflow and drop an append, which would make all later appends
- * useless.
+/* Returns true if the send queue to the follower is so long that the entries of the append `msg`
+ * should not be sent yet.  The Raft core limits the number of messages in flight, but not their
+ * size.  On a slow link the queue would overflow and drop an append, which would make all later
+ * appends useless.
  *
- * An append with `prev` 0 is never held back, because `peer->truncated_at` cannot represent the
- * index 0. */
+ * When the caller holds entries back, it stores the index before them in `peer->truncated_at`.
+ * There, 0 means that nothing is held back, so an append with `prev` 0 must always be sent. */
 static bool is_congested(const struct node *node, const struct raft_msg *msg)
 {
     return msg->append.prev > 0 &&
@@ -148,13 +150,13 @@ static void send_append(struct node *node, const struct raft_msg *msg)
         return;
     }
     if (msg->append.prev + 1 < raft_first_index(node->raft))
-        return; /* The entries were compacted while this message was held. */
+        return; /* The entries were compacted while this message waited to be sent. */
     if (!is_congested(node, msg)) {
         log_writer_read(node, msg->append.prev + 1, append_add, &append);
         pacing_sent(node, peer, msg->append.prev + msg->append.n - append.left);
     }
-    /* Not all entries were sent. core_run reports that to the Raft core, which sends the rest
-     * later. */
+    /* If some entries were not sent, record the last one that was.  core_run passes that index to
+     * the Raft core, which sends the rest later. */
     if (append.left > 0) {
         peer->truncated_at = msg->append.prev + msg->append.n - append.left;
         node_wake(node);
@@ -163,9 +165,9 @@ static void send_append(struct node *node, const struct raft_msg *msg)
 
 /* ---- sending and holding messages of any type */
 
-/* In a heartbeat reply, a follower promises not to vote for another node for `promise_ms`.  This
- * function caps `promise_ms` at the duration that is stored on disk, because after a restart the
- * node would keep its promise only for that long. */
+/* In a heartbeat reply, a follower promises not to vote for another node for `promise_ms`.  The
+ * promise must survive a restart, but a restarted node withholds its vote only for a duration that
+ * is stored on disk.  So this function caps `promise_ms` at that stored duration. */
 static void cap_promise(struct node *node, struct raft_msg *msg)
 {
     if (msg->type == RAFT_HEARTBEAT_REPLY &&
@@ -189,9 +191,9 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
-    /* Appends and their replies use the bulk connection.  So does RAFT_MARK, which a witness
-     * receives instead of an append.  All replies are sent as urgent, so they are never delayed for
-     * batching. */
+    /* Two connections lead to each peer, bulk and control.  Appends and their replies use the bulk
+     * connection.  So does RAFT_MARK, which a witness receives instead of an append.  Replies of
+     * every type are marked urgent, so that they are never delayed for batching. */
     enum lane lane =
         msg->type == RAFT_APPEND_REPLY || msg->type == RAFT_MARK ? LANE_BULK : LANE_CONTROL;
     peers_send(node, msg->to, lane, is_reply(msg->type), &frame);
@@ -199,10 +201,10 @@ static void send_now(struct node *node, const struct raft_msg *msg)
         receipt_send(node, msg);
 }
 
-/* Returns true if the term has changed while `msg` was waiting to be sent.  It is safe to drop a
- * message of an old term.  For an append it is necessary, because the entries may have been
- * replaced.  Pre-vote messages never count as outdated, because they do not carry the sender's own
- * term. */
+/* Returns true if the term has changed while `msg` was waiting to be sent, so that `msg` should be
+ * dropped.  Dropping is safe for any message of an old term.  An old append must be dropped,
+ * because its entries may have been replaced in the log.  Pre-vote messages never count as
+ * outdated, because their `term` is not the sender's current term. */
 static bool outdated(const struct node *node, const struct raft_msg *msg)
 {
     bool pre = (msg->type == RAFT_VOTE && msg->vote.pre) ||
@@ -219,8 +221,9 @@ static void drop_one_held(struct node *node)
     uint32_t i = 0;
     while (i < box->n_held && box->held[i].to == node->config.identity.id)
         i++;
-    /* The full `held` array always has a message for another node.  Each pending log write holds at
-     * most one message to this node itself, and HELD_MAX is larger than LOG_WRITES_MAX. */
+    /* The loop must have found a message for another node.  `held` is full, with HELD_MAX messages.
+     * At most LOG_WRITES_MAX of them, one per pending log write, are addressed to this node itself,
+     * and LOG_WRITES_MAX is less than HELD_MAX. */
     ASSERT(i < box->n_held);
     box->n_held--;
     memmove(box->held + i, box->held + i + 1, (box->n_held - i) * sizeof *box->held);
@@ -243,9 +246,11 @@ static bool is_grant(const struct raft_msg *msg, bool pre)
     return msg->type == RAFT_VOTE_REPLY && msg->vote_reply.granted && msg->vote_reply.pre == pre;
 }
 
-/* A granted pre-vote that was held behind this node's real vote is dropped here.  The candidate
- * asked for the pre-vote only because the real vote was slow to reach the disk.  Sending the
- * pre-vote now would help to depose the leader that the real vote is about to elect. */
+/* Sends the held messages whose log writes have become durable.
+ *
+ * A granted pre-vote is dropped if it was queued behind a real vote from this node.  The real vote
+ * was slow to reach the disk, so the candidate timed out and asked for pre-votes again.  The real
+ * vote is now about to elect a leader, and the pre-vote would help to depose that leader. */
 void outbox_release(struct node *node)
 {
     struct outbox *box = node->outbox;

@@ -10,7 +10,7 @@
 
 #include <holdfast/raft.h>
 
-/* The most bytes of entries that are sent for one append message of the Raft core. */
+/* The maximum total size of the entries that are sent for one append message from the Raft core. */
 enum { APPEND_BYTES_MAX = 4 * 1024 * 1024 };
 
 void outbox_start(struct node *node);

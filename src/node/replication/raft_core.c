@@ -28,10 +28,12 @@
 struct core {
     struct raft_update update; /* The update that the last step has returned. */
     bool stepping;
-    /* The last term in which this node became leader and ran report_silent_peers. */
+    /* The last term in which this node, as the new leader, told the Raft core which peers are
+     * unreachable (report_silent_peers).  That is done once per term. */
     raft_term led_term;
-    /* The leader stamps its entries with the monotonic clock plus `offset_ms`. The offset was last
-     * moved toward the wall clock at the monotonic time `adjusted_ms`. */
+    /* The time stamp on a leader's log entries is the monotonic clock plus `offset_ms`.  The offset
+     * is corrected gradually, so that the stamps follow the wall clock without jumping.
+     * `adjusted_ms` is the monotonic time of the last correction. */
     struct stamp {
         raft_term term; /* The offset is valid only in this term. */
         uint64_t offset_ms;
@@ -130,8 +132,9 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
     blob_unref(blob);
 }
 
-/* Encodes the configuration entry that the Raft core has just created. The core knows only the
- * members' ids, so their addresses come from `wanted` and from the current configuration. */
+/* Encodes the configuration entry that the Raft core has just created.  The core knows only the
+ * members' ids.  Their addresses come from the current configuration, and from `wanted`, the
+ * configuration that the caller has proposed. */
 static void encode_members(struct node *node, struct log_job *job,
                            const struct configuration *wanted, struct record record)
 {
@@ -232,9 +235,9 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
 
 /* ---- passing one event to the Raft core */
 
-/* Sends either the urgent or the other messages of the last Raft step.  A message is urgent if it
- * carries new entries to a follower that is needed for a commit.  Urgent messages leave at once,
- * and the others at the end of the event loop iteration. */
+/* Sends messages of the last Raft step: the urgent ones if `urgent` is true, and otherwise the
+ * rest.  A message is urgent if it carries new entries to a follower that is needed for a commit.
+ * Urgent messages leave at once, and the others at the end of the event loop iteration. */
 static void send_messages(struct node *node, bool urgent)
 {
     const struct raft_update *u = &node->core->update;
@@ -300,9 +303,9 @@ static void note_lost_leader(struct node *node, uint64_t now_ms)
         leader->silent = true;
 }
 
-/* Returns true if the event is a message that elections depend on.  A node that ignores these
- * messages cannot vote.  It cannot win an election either, because even its vote for itself arrives
- * as a message. */
+/* Returns true if the event is a message that elections depend on.  core_step drops these messages
+ * while the node must not vote.  That also keeps the node from winning an election, because even
+ * its vote for itself arrives as a message. */
 static bool is_part_of_election(const struct raft_event *event)
 {
     return event->type == RAFT_RECV &&
@@ -392,9 +395,10 @@ static void step(struct node *node, struct raft_event event)
     ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
 }
 
-/* When this node has become leader, tells the Raft core which peers are already known to be
- * unreachable.  Otherwise the core would wait a whole commit timeout for those peers before it lets
- * the witness acknowledge entries in their place. */
+/* Call when this node has become the leader.  Tells the Raft core which peers are already known to
+ * be unreachable.  The witness (a voter without data) can acknowledge entries in place of an
+ * unreachable peer, and without this report the core would allow that only after a whole commit
+ * timeout. */
 static void report_silent_peers(struct node *node)
 {
     node->core->led_term = node->term;

@@ -25,21 +25,26 @@ struct source {
     const struct op_list *ops;    /* The client writes that the leader proposes. */
     /* The proposed configuration of a membership change, or the configuration of a snapshot. */
     const struct configuration *configuration;
-    /* Says which of this node's data to save in a separate folder before a snapshot replaces it. */
+    /* Before a snapshot is installed, the node may have to save data that the snapshot lacks in a
+     * separate folder.  This field says which data. */
     struct set_aside set_aside;
-    const char *terms; /* The term history of a snapshot's sender, as text (term_history.h). */
+    /* With a snapshot, the index at which each recent term began in the sender's log, as text
+     * (term_history.h). */
+    const char *terms;
 };
 
 void core_start(struct node *node, const struct raft_config *config, struct raft_boot *boot);
 
-/* Passes one event to the Raft core, and starts the resulting log write and messages.  Sets
- * event->now from the clock, because node->now_ms may be stale if the event loop is slow.  `source`
- * may be NULL.  Calls must not nest; core_is_stepping tells whether one is in progress. */
+/* Passes one event to the Raft core, starts the log write that the core asks for, and sends the
+ * core's messages.  Sets event->now from the clock, because node->now_ms may be stale if the event
+ * loop is slow.  `source` may be NULL.  Calls must not nest; core_is_stepping tells whether one is
+ * in progress. */
 enum raft_status core_step(struct node *node, struct raft_event *event,
                            const struct source *source);
 bool core_is_stepping(const struct node *node);
 /* Fires the Raft core's timer if it is due, and delivers the messages that this node has sent to
- * itself. Also reports unreachable followers and partly sent appends to the core. */
+ * itself.  Also tells the core which followers are unreachable, and which AppendEntries messages
+ * were sent only in part. */
 void core_run(struct node *node);
 uint64_t core_deadline(const struct node *node);
 /* Returns the time stamp that a new entry would get now, in milliseconds since the epoch. */

@@ -1,11 +1,13 @@
-/* term_history.c - records the log index at which each term begins, and compares this history with
- * that of a snapshot's sender.  The history is stored as text in the rows `terms`, `terms.1` and so
- * on of the log's `meta` table.
+/* term_history.c - records the log index at which each term begins.  Before this node installs a
+ * snapshot, it compares its history with the sender's, to find out whether the snapshot lacks any
+ * of this node's entries.  The history is stored as text in the rows `terms`, `terms.1` and so on
+ * of the log's `meta` table.
  *
- * In Raft a leader has all committed entries, so its snapshot never lacks any.  But a member that
- * was started from an old copy of its data directory can help to elect a leader that does lack
- * some.  That member can even vote twice in one term, so that the term has two leaders.  To tell
- * them apart, the history includes a checksum of each term's first entry. */
+ * In Raft, a leader has all committed entries, and so does its snapshot.  But a member that was
+ * started from an old copy of its data directory can help to elect a leader that lacks some.
+ *
+ * That member can even vote twice in one term, so that the term has two leaders.  To tell the logs
+ * of those two leaders apart, the history includes a checksum of each term's first entry. */
 #include "term_history.h"
 
 #include "log_writer.h"
@@ -99,7 +101,8 @@ static size_t format_term(const struct term_start *start, const char *before, ch
                             start->first, start->checksum);
 }
 
-/* Writes the history to `out`, and leaves out the oldest terms if they do not all fit. */
+/* Writes the term history `h` to `out` as text.  If the terms do not all fit, the oldest are left
+ * out. */
 static void format(const struct term_history *h, char out[TERM_TEXT_MAX])
 {
     uint32_t oldest = h->n;
@@ -121,7 +124,8 @@ static void row_key(char key[META_KEY_MAX], uint32_t i)
     snprintf(key, META_KEY_MAX, i == 0 ? "terms" : "terms.%u", i);
 }
 
-/* Splits the text of the history into `rows`, and returns the number of rows. */
+/* Formats the term history as text, splits the text into `rows` for the `meta` table, and returns
+ * the number of rows. */
 static uint32_t format_rows(const struct term_history *h, struct meta_put rows[TERM_ROWS_MAX])
 {
     char text[TERM_TEXT_MAX];
@@ -168,8 +172,9 @@ static bool take_checksum(void *arg, raft_index index, struct slice record)
 /* Adds the terms of the log's entries up to the index `last` to the history `h`. */
 static void extend(struct node *node, struct term_history *h, raft_index last)
 {
-    /* The Raft core remembers a limited number of terms, and knows none before log_base.  If the
-     * history ends before log_base, skip the entries in between. */
+    /* The Raft core knows the terms of entries only from the index log_base(node) on.  If the
+     * history ends before that index, the terms in between are unknown, so skip ahead to that
+     * index. */
     if (h->last < log_base(node))
         end_at(h, position_at(node, log_base(node)));
     while (h->last < last) {
@@ -236,12 +241,14 @@ static struct raft_position last_shared(const struct term_history *a, const stru
     return (struct raft_position){ 0 };
 }
 
-/* Decides what this node must save before it installs `snapshot`.  The answer depends on where this
- * node's log diverges from the log of the snapshot's sender, which `text` describes:
- *   - Not before the end of this log or of the snapshot: nothing is saved.
- *   - After this node's commit index: the snapshot contains the state, so only the diverging
- *     entries are saved.  They may have been committed, because a crash loses the commit index.
- *   - Earlier: the state is saved as well as the entries. */
+/* Decides which of its own data this node must keep a copy of before it installs `snapshot`.
+ * `text` describes the log of the snapshot's sender.  The answer depends on where the two logs
+ * begin to differ:
+ *   - If they agree up to the end of this node's log, or up to the snapshot, nothing is kept.
+ *   - If they differ only after this node's commit index, the differing entries are kept.  They
+ *     may have been committed anyway, because a crash loses the commit index.
+ *   - If they differ earlier, the snapshot may lack changes that are in this node's state.  The
+ *     state is then kept as well as the entries. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot)
 {

@@ -1,13 +1,13 @@
 /* term_history.h - remembers at which index each recent term began, even after log compaction.
  *
  * Before a node installs a snapshot, it compares its term history with the sender's.  If the
- * snapshot turns out to lack entries that the node has, the node saves those entries.  For example:
+ * snapshot lacks some of the node's entries, the node keeps a copy of them.  For example:
  *
- *                    terms of the entries   history (term, first index, checksum of that entry)
- *      this node     1 1 3 3 3              "1 1 a0f3, 3 3 77c1"
- *      snapshot      1 1 3 4 4 4 4 5        "1 1 a0f3, 3 3 77c1, 4 4 09be, 5 8 e412"
+ *                   terms of the entries   history (term, first index, checksum of that entry)
+ *     this node     1 1 3 3 3              "1 1 a0f3, 3 3 77c1"
+ *     snapshot      1 1 3 4 4 4 4 5        "1 1 a0f3, 3 3 77c1, 4 4 09be, 5 8 e412"
  *
- * In both histories, entry 3 is the last one that has the same term, so the logs agree up to there
+ * Entry 3 is the last entry whose term is the same in both histories, so the logs agree up to there
  * (Log Matching, §5.3 of the Raft paper).  The snapshot lacks this node's entries 4 and 5. */
 #ifndef NODE_REPLICATION_TERM_HISTORY_H
 #define NODE_REPLICATION_TERM_HISTORY_H
@@ -28,21 +28,24 @@ enum {
 
 void term_history_start(struct node *node);
 
-/* Stores the term history up to the index `last` in the log's metadata.  Call before the entries up
- * to `last` are compacted. */
+/* The term history says at which index each recent term began.  This function stores the history up
+ * to the index `last` in the log's metadata.  Call before the entries up to `last` are
+ * compacted. */
 void term_history_save(struct node *node, raft_index last);
 /* Writes to `out` the history of terms up to the index `last`, which says at which index each
  * recent term began.  The text is sent with a snapshot at that index. */
 void term_history_text(struct node *node, raft_index last, char out[TERM_TEXT_MAX]);
 
 /* Installing `snapshot` would destroy any data that this node has and the snapshot lacks.  Returns
- * which data the node must therefore save in a separate folder first.  `text` is the term history
- * of the snapshot's sender. */
+ * what the node must first save in a separate folder: nothing, its log entries, or both its entries
+ * and its state.  `text` comes from the snapshot's sender, and says at which index each recent term
+ * began in the sender's log. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot);
-/* Replaces this node's term history by `text`, the term history of the node that sent a snapshot.
- * Fills `rows` with the `meta` rows that store the new history, and returns their number.  The job
- * `install` must write those rows. */
+/* Call when installing a snapshot.  Replaces this node's term history by `text`, the history of the
+ * snapshot's sender.  Fills `rows` with the `meta` rows that store the new history, and returns
+ * their number.  `install` is the log write that installs the snapshot, and it must write those
+ * rows too. */
 uint32_t term_history_adopt(struct node *node, const char *text, const struct log_job *install,
                             struct meta_put rows[TERM_ROWS_MAX]);
 

@@ -86,8 +86,8 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
     if (op->type == OP_LIST) {
         list_query_range(&op->list.query, buf, &lower, &upper);
         unsigned char part[KEY_SIZE_MAX + 1];
-        /* A list with a delimiter skips the keys that the client may not read (queries.c). So it is
-         * enough that the client may read some part of the range. */
+        /* A list request with a delimiter leaves out the keys that the client may not read
+         * (queries.c).  So the client only needs read permission for some part of the range. */
         if (op->list.query.delimiter.size > 0 &&
             auth_narrow_to_readable(rights, false, part, &lower, &upper))
             return OK;
@@ -99,7 +99,8 @@ static enum err authorize_keys(const struct auth_rights *rights, const struct op
 }
 
 /* Checks that the client may read every key in the page that an OP_LEASE_GET has collected.  This
- * also runs before the keys have been read.  The page is still empty then, so the check passes. */
+ * function is also called before the request has read any keys.  The page is still empty then, so
+ * the check passes. */
 static enum err authorize_lease(const struct auth_rights *rights, const struct op *op, char *why)
 {
     struct kv_item item;
@@ -112,9 +113,10 @@ static enum err authorize_lease(const struct auth_rights *rights, const struct o
     return OK;
 }
 
-/* A browser's watch cookie carries a token in encrypted ("sealed") form. Decrypting it needs the
- * token's record from the replicated state. If this node lags and lacks that record, the credential
- * stays encrypted until the request is checked again. */
+/* Decrypts a credential that came from a browser's watch cookie, which carries a token in encrypted
+ * ("sealed") form.  Decrypting needs the token's record from the replicated state.  If this node
+ * lags and lacks that record, the credential stays encrypted until the request's permissions are
+ * checked again. */
 static void unseal(struct node *node, struct credential *credential)
 {
     const struct auth_token *stored = statemachine_token(node->sm, credential->id);
@@ -255,10 +257,10 @@ static enum access refuse(struct op *op, enum err err)
     return ACCESS_REFUSED;
 }
 
-/* Returns true if a request that this node's state has denied can fail at once, without this node
- * first catching up with the leader.  That is so if newer log entries cannot change the answer, as
- * for a wrong root token.  It is also so for requests that never wait for the log, such as stale
- * reads and backups. */
+/* This node has denied a request, but its state may be outdated.  Normally the node then catches up
+ * with the leader and checks again.  Returns true if the request can fail at once instead.  That is
+ * so if newer log entries cannot change the answer, as for a wrong root token.  It is also so for
+ * requests that never wait for the log, such as stale reads and backups. */
 static bool is_denial_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);
@@ -274,23 +276,26 @@ enum access access_submit(struct node *node, struct op *op)
 {
     enum credential_kind kind = op->credential.kind;
     op->identity = kind == CREDENTIAL_ROOT ? AUTH_ROOT : "";
-    /* Closing must succeed even if the permission was revoked meanwhile. Otherwise the backup's
-     * snapshot would stay open. */
+    /* Closing a backup must succeed even if the client has lost the permission since it opened the
+     * backup.  Otherwise the backup's snapshot would stay open. */
     if (op->type == OP_BACKUP_CLOSE)
         return ACCESS_GRANTED;
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     enum err err = authorize(node, op);
-    /* The state machine does not check the permission for a membership change, so this check is the
-     * only one.  An entry that this node has not applied yet may have revoked the permission.  If
-     * that is possible, the change waits until this node has caught up.  It is possible even for a
-     * request with unchecked credentials if users exist, because auth may just have been
-     * enabled. */
+    /* This is the only permission check for a membership change (OP_CHANGE), because the state
+     * machine does not repeat it.  A log entry that this node has not applied yet may have revoked
+     * the permission, so the change waits until this node has caught up.
+     *
+     * The change need not wait if it comes from root or from another node.  If authentication is
+     * off (CREDENTIAL_UNCHECKED), it waits only if users exist, because an unapplied entry may then
+     * have turned authentication on. */
     bool may_change =
         kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);
     if (err == OK)
         return op->type == OP_CHANGE && may_change ? ACCESS_LATER : ACCESS_GRANTED;
-    /* The cluster version may have been raised by an entry that this node has not applied yet. */
+    /* The request needs a newer cluster version.  An entry that this node has not applied yet may
+     * already have raised the version, so check again after catching up. */
     if (err == ERR_NOT_FINALIZED)
         return ACCESS_LATER;
     return is_denial_final(node, op) ? refuse(op, err) : ACCESS_RECHECK;

@@ -17,20 +17,23 @@ enum access {
     /* The permissions must be checked against the latest state.  Call access_admit once this node
      * has applied all entries that are committed now. */
     ACCESS_LATER,
-    /* This node's state denies the request, but may be out of date. Call access_admit once this
-     * node has caught up, and wait only briefly for that. */
+    /* This node's copy of the permissions denies the request, but that copy may be out of date.
+     * Wait briefly for this node to catch up with the leader, and then call access_admit. */
     ACCESS_RECHECK,
 };
 
-/* Checks a newly submitted request. This must happen before the request waits for anything, because
- * the length of the wait would reveal a key's activity to an unauthorized client. If the request is
- * a permitted write, also adds the client's identity to its command. */
+/* Checks the client's permissions for a newly submitted request.  Call this before the request
+ * waits for anything, because the length of the wait would reveal a key's activity to an
+ * unauthorized client.  If the request is a permitted write, also adds the client's identity to the
+ * write's command. */
 enum access access_submit(struct node *node, struct op *op);
-/* Makes the final access decision for a request for which access_submit returned ACCESS_LATER or
- * ACCESS_RECHECK.  If the request is refused, returns false and sets `op->err`. */
+/* Checks a request's permissions for the final time, after access_submit has postponed the decision
+ * (ACCESS_LATER or ACCESS_RECHECK).  If the request is refused, returns false and sets
+ * `op->err`. */
 bool access_admit(struct node *node, struct op *op);
-/* Checks the request against this node's current state. Returns OK, ERR_UNAUTHENTICATED,
- * ERR_FORBIDDEN, or ERR_IMPORTING while an import hides the keys. */
+/* Checks the request's credential and permissions against this node's current state.  Returns OK,
+ * ERR_UNAUTHENTICATED or ERR_FORBIDDEN.  Returns ERR_IMPORTING while an import from etcd hides the
+ * keys from clients. */
 enum err access_check(struct node *node, struct op *op);
 /* Sets op->why to the missing permission, after the state machine has refused a write with
  * ERR_FORBIDDEN. `failed_op` is the index of the refused operation within the transaction. */

@@ -1,26 +1,26 @@
 /* batching.c - decides whether the leader delays a group commit to collect more writes.
  *
- * The leader expects one write from each client that was recently waiting for an answer.  It waits
- * for those writes only as long as such waiting has, on balance, saved more time than it has
- * wasted.  batching.h has an example. */
+ * Many clients send their next write as soon as the last one is answered, so the leader may wait
+ * briefly for those writes.  It tracks how much time this waiting has saved and how much it has
+ * wasted, and stops waiting while the waste is greater.  batching.h has an example. */
 #include "batching.h"
 
 #include <holdfast/arithmetic.h>
 
 enum {
     WAIT_US_MAX = 10 * 1000,
-    /* The leader predicts the size of the next batch from the last batch.  If the last batch is
-     * older than this many times the duration of a commit, the leader does not wait for more
-     * writes. */
+    /* The leader waits for more writes only if its last batch is recent, because that batch
+     * predicts how many writes will come.  A batch counts as recent for as long as this many
+     * commits take. */
     RECENT_COMMITS = 4,
-    /* `balance_us` is the time that waiting for more writes has saved, minus the time that it has
-     * wasted.  It is limited to plus or minus the duration of this many commits, so that old
-     * results cannot outweigh a change in the load. */
+    /* The leader keeps a balance (`balance_us`): the time that it has saved by waiting for more
+     * writes, minus the time that it has wasted.  The balance is kept within plus or minus the
+     * duration of this many commits, so that the leader adapts quickly when the load changes. */
     BALANCE_COMMITS = 8,
-    /* The leader waits for more writes only while `balance_us` (time saved minus time wasted by
-     * waiting) is not negative.  Each batch adds a small credit to it, so that the leader
-     * eventually tries waiting again.  The credits of this many batches make up for one wasted
-     * wait. */
+    /* The leader delays a batch to wait for more writes only while `balance_us` (the time that
+     * waiting has saved, minus the time that it has wasted) is not negative.  Each batch adds a
+     * little to `balance_us`, so that the leader eventually tries waiting again.  It takes this
+     * many batches to make up for one wasted wait. */
     RETRY_BATCHES = 128,
 };
 
@@ -42,10 +42,12 @@ bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_u
     return now_us < batching->until_us;
 }
 
-/* Returns the time that the current wait for more writes has saved, or a negative number if the
- * wait has wasted time.  Without the wait, about half of the batch would have queued for the rest
- * of a commit.  So if the expected writes arrived in time, the gain is half of the time left until
- * `until_us`.  Otherwise the whole wait was wasted. */
+/* The leader may delay a group commit until `until_us`, to collect more writes.  Returns the time
+ * that the current delay has saved, or a negative number if it has wasted time.
+ *
+ * If the expected writes arrived before `until_us`, the gain is half of the time that was left.
+ * That is because about half of the batch would otherwise have had to wait that long for the
+ * previous commit to end.  If the writes did not arrive in time, the whole delay was wasted. */
 static int64_t gain_us(const struct batching *batching, uint64_t now_us)
 {
     if (batching->until_us == 0)

@@ -1,18 +1,20 @@
 /* batching.h - decides whether the leader waits for more writes before it commits a batch to its
  * log.
  *
- * Many clients send their next write as soon as the last one is answered.  If a commit starts
- * whenever the log is idle, those clients settle into two groups that take turns, and every write
- * waits for two commits.  A short wait for the clients that were just answered merges the groups.
+ * Many clients send their next write as soon as the last one is answered.  Suppose that a commit
+ * starts whenever the log is idle.  Those clients then settle into two groups that take turns.
+ * Each write waits first for the other group's commit, and then for its own.  The leader can merge
+ * the groups by waiting briefly for the clients that it has just answered.
  *
- * If clients pause between writes, the wait is wasted.  So the leader keeps a balance of the time
- * that waiting has saved or wasted, and does not wait while the balance is negative.  A wrong guess
- * affects only latency.
+ * If clients pause between writes, the wait is wasted.  So the leader keeps a balance: the time
+ * that waiting has saved, minus the time that it has wasted.  It does not wait while the balance is
+ * negative.  A wrong guess affects only latency.
  *
  * Example: a commit takes 4 ms, and two clients were just answered.  The first client's next write
  * starts a wait of up to 4 ms.  If the second client's write arrives after 1 ms, both writes share
- * a commit.  Half of the batch has saved 3 ms, so the balance gains 1.5 ms.  If the second write
- * does not arrive, the balance loses 4 ms. */
+ * a commit.  Without the wait, the second write would have queued for 3 ms behind the first.  So
+ * one of the two writes has saved 3 ms, and the balance gains the average, 1.5 ms.  If the second
+ * write does not arrive, the balance loses 4 ms. */
 #ifndef NODE_REQUESTS_BATCHING_H
 #define NODE_REQUESTS_BATCHING_H
 
@@ -40,9 +42,9 @@ void batching_arrived(struct batching *batching, uint64_t in_flight);
  * when writes are ready and the log is idle.  If it returns true, call it again when another write
  * arrives, or at batching->until_us.  `commit_us` is how long a log commit usually takes. */
 bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_us);
-/* Records that a batch was proposed.  If the leader had waited for more writes, adds the time that
- * the wait saved or wasted to batching->balance_us.  If the timer for `until_us` fired late, the
- * extra delay counts as wasted too. */
+/* Records that a batch was proposed.  If the leader had waited for more writes, updates
+ * batching->balance_us: adds the time that the wait saved, or subtracts the time that it wasted.
+ * If the timer for `until_us` fired late, the extra delay counts as wasted too. */
 void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
                        uint64_t now_us);
 

@@ -1,11 +1,13 @@
 /* forwarded_requests.c - handles, on the leader, the requests that followers forward.  Each one
  * becomes a local request, whose result is sent back to the follower.
  *
- * The network may delay or repeat a message, and a write must never be applied twice.  So a
- * forwarded request has a unique id, and names the term of the leader that it is meant for.  The
- * leader remembers the ids, but only in memory.  If the named term began before this node last
- * restarted, the node may have applied the request before the restart.  Such a request gets no
- * answer at all, because its outcome is unknown. */
+ * The network may delay or repeat a message, and a write must never be applied twice.  So each
+ * forwarded request has a unique id, and the leader remembers the ids that it has seen.
+ *
+ * The ids are kept only in memory, and are lost in a restart.  So a request also names the term of
+ * the leader that it is meant for.  If that term began before this node last restarted, the node
+ * may already have applied the request.  The outcome is then unknown, and the request gets no
+ * answer at all. */
 #include "forwarded_requests.h"
 
 #include "../membership/change_requests.h"
@@ -45,8 +47,9 @@ static struct remote *remote_new(struct node *node, raft_id from, uint64_t reque
     struct remote *remote = memory_new(sizeof *remote);
     *remote = (struct remote){ .node = node, .from = from, .request = request };
     remote->op.type = type;
-    /* All requests from one follower count as one client.  Other clients are identified by their
-     * token's id, so invert the bits of the follower's id to avoid a collision. */
+    /* All requests that one follower forwards count as one client.  Other clients use their token's
+     * id as `op.client`, so invert the bits of the follower's id to avoid a collision with a
+     * token's id. */
     remote->op.client = ~(uint64_t)from;
     remote->op.done = done;
     remote->op.user = remote;
@@ -85,9 +88,9 @@ static void on_write_done(struct op *op)
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
-    /* If the write also reads keys, the result may omit their values.  The follower then reads them
-     * from its own state, after it has applied the write.  So send the follower any log entries
-     * that are being held back for it. */
+    /* If the write also reads keys, the result may omit their values.  The follower that forwarded
+     * the write must then apply the write itself, and read the values from its own state.  So send
+     * that follower at once any log entries that the leader is delaying for batching. */
     if (has_deferred_reads(op->write.result))
         pacing_flush(remote->node, remote->from);
     const struct node_host *host = &remote->node->host;
@@ -126,8 +129,9 @@ static void on_change_done(struct op *op)
     frame.change_reply.outcome = op->outcome;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
-    /* Leave the configuration out if the cluster is still bootstrapping, because such a
-     * configuration cannot be encoded.  Only a faulty peer can cause a leader to have one. */
+    /* A configuration with the flag `bootstrapping`, which marks a new cluster's initial members,
+     * cannot be encoded, so leave it out of the reply.  A leader never has that flag set unless a
+     * peer is faulty. */
     if (op->change.configuration != NULL && !op->change.configuration->members.bootstrapping) {
         configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);

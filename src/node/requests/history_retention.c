@@ -1,13 +1,13 @@
-/* history_retention.c - limits the history of old versions of keys. That takes two steps:
+/* history_retention.c - limits the history of old versions of keys.  That takes two steps:
  *
  *   - A *compaction* is a log entry, proposed by the leader.  It declares that revisions before a
  *     given one can no longer be read, but deletes nothing.
- *   - A *sweep* deletes the compacted versions from one node's state.  Each node schedules its own
- *     sweeps, so that its reads in progress can finish first.
+ *   - A *sweep* deletes the compacted versions from one node's state.  Each node schedules its
+ *     own sweeps, so that its reads in progress can finish first.
  *
- * Normally the history keeps its configured size and age. The leader compacts earlier if a majority
- * has no disk space for a write. It does not do so for a minority: those members fall behind
- * instead. */
+ * Normally the history keeps its configured size and age.  The leader compacts earlier if a
+ * majority has no disk space for a write.  If only a minority lacks space, the history is kept, and
+ * those members fall behind. */
 
 #include "history_retention.h"
 
@@ -33,24 +33,24 @@
 #include <inttypes.h>
 
 enum {
-    /* Old versions are removed in batches.  The leader proposes a compaction only when it would
-     * drop about 1/STEPS of the history.  A node considers it worthwhile to delete the compacted
-     * versions once they make up 1/STEPS of its state. */
+    /* Old versions of keys are removed in batches, in two stages.  The leader proposes a
+     * compaction, which makes old revisions unreadable, only when that would drop about 1/STEPS of
+     * the history.  Each node then considers it worthwhile to delete the compacted versions once
+     * they make up 1/STEPS of its state. */
     STEPS = 8,
     CHECK_MS = 20,
-    /* While disk space stays short, the amount of history that the leader drops is multiplied by
-     * CUT_GROWTH every CUT_INTERVAL_MS. */
+    /* While disk space stays short, the leader compacts the history every CUT_INTERVAL_MS.  Each
+     * compaction drops CUT_GROWTH times as much as the previous one. */
     CUT_GROWTH = 4,
     CUT_INTERVAL_MS = 8 * CHECK_MS,
     /* When disk space runs short, the first compaction keeps all revisions that are younger than
      * this. */
     SPARED_MS = 5000,
-    /* After a compaction that has spared the revisions of the last SPARED_MS, the nodes get this
-     * long to free disk space.  If space is still short then, the spared revisions may be compacted
-     * too. */
+    /* When disk space runs short, the first compaction spares the revisions of the last SPARED_MS.
+     * If space is still short this long afterwards, the leader may compact those revisions too. */
     SPARED_WAIT_MS = SPARED_MS / 16,
-    /* When deleting old versions is not urgent, it uses only 1/RELAXED_SWEEP_PART of the processor
-     * time that it is allowed. */
+    /* When the deletion of old versions is not urgent, it gets only 1/RELAXED_SWEEP_PART of its
+     * full budget of processor time. */
     RELAXED_SWEEP_PART = 8,
     WARN_MS = 60 * 1000,
     /* After a lack of disk space has forced a compaction, the node's status mentions that
@@ -59,11 +59,11 @@ enum {
     /* After a compaction, a node waits at least this long before it deletes the compacted versions.
      * This gives a read that has just begun time to protect its revision with retention_hold. */
     SWEEP_DELAY_MIN_MS = 1000,
-    /* If there are few compacted versions to delete, the node waits for more to accumulate.  It
-     * waits this long for each GiB of its state, with the size rounded up. */
+    /* If a compaction has left only a few old versions of keys to delete, the node waits for more
+     * to accumulate.  The wait is this long for each GiB of the state's size, rounded up. */
     SWEEP_DELAY_MS = 5000,
-    /* retention_hold postpones the deletion of a compacted revision by between HOLD_MS and twice
-     * HOLD_MS. */
+    /* A read calls retention_hold to keep a revision's data from being deleted after compaction.
+     * Each call protects the revision for at least HOLD_MS, and at most twice that long. */
     HOLD_MS = 30 * 1000,
     /* Reads cannot postpone the deletion of compacted versions for longer than this. */
     HOLD_MAX_MS = 5 * 60 * 1000,
@@ -76,15 +76,17 @@ struct retention {
     /* After a lack of disk space has forced an early compaction, the node's status reports that
      * fact until this time. */
     uint64_t early_until_ms;
-    /* When disk space is short, the first compaction spares the last few seconds of history (see
-     * spare_last_seconds).  This is the time at which that last happened. */
+    /* When disk space is short, the first compaction keeps the last few seconds of history, which
+     * watches and paged lists need (spare_last_seconds).  This is the last time that a compaction
+     * was limited in that way. */
     uint64_t spared_ms;
     /* How many bytes of history the leader last decided to drop for lack of disk space, and when.
      * `cut_bytes` is 0 while space is not short. */
     uint64_t cut_bytes, cut_ms;
     uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
-    /* In a cluster of two nodes and a witness, the history stops growing when disk space gets short
-     * (limit_for_copies).  This is the size at which it stopped, or 0 if it may grow. */
+    /* In a cluster of two data nodes and a witness, the history is kept from growing when either
+     * data node runs short of disk space (limit_for_copies).  This is the size at which the history
+     * is then held, or 0 if it may grow. */
     uint64_t frozen_bytes;
     /* The oldest revision that reads in progress still need (see retention_hold).  Time is divided
      * into periods of HOLD_MS: held[0] is for the current period, and held[1] for the previous one.
@@ -128,9 +130,9 @@ static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t now_
                   statemachine_history_bytes(node->sm));
 }
 
-/* Returns a wall-clock cutoff: revisions from before that time are older than
- * `config.history_age_ms` allows.  Returns 0 if there is no age limit, or if the next check of the
- * age is not due yet. */
+/* Returns the wall-clock time before which revisions exceed the age limit of the history,
+ * `config.history_age_ms`.  Returns 0 if there is no age limit, or if it is too early to check the
+ * age again. */
 static uint64_t age_limit(struct node *node, uint64_t now_ms)
 {
     uint64_t age_ms = node->config.history_age_ms, wall_ms = node->host.wall_ms(node->host.arg);
@@ -140,12 +142,13 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
     return wall_ms - age_ms;
 }
 
-/* Limits a compaction that is caused by low disk space.  `revision` is where the caller wants to
- * compact.  Returns the revision to use instead, which is never higher.
+/* Keeps a compaction for low disk space from dropping the last few seconds of history, which paged
+ * lists and watchers still need.  `revision` is where the caller wants to compact.  Returns the
+ * revision to use instead, which is never higher.
  *
- * Paged lists and watchers need the last few seconds of history.  So the first compaction drops
- * only revisions that are older than SPARED_MS.  The nodes then get SPARED_WAIT_MS to delete them.
- * If space is still short after that, the function returns `revision` unchanged. */
+ * At first, only revisions older than SPARED_MS may be dropped.  The nodes then get SPARED_WAIT_MS
+ * to delete those.  If space is still short after that, the function returns `revision`
+ * unchanged. */
 static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -163,11 +166,11 @@ static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_
 }
 
 /* Returns the size in bytes to which the history must shrink so that a waiting write finds disk
- * space. Returns UINT64_MAX if space is not short.
+ * space.  Returns UINT64_MAX if space is not short.
  *
- * How much space a compaction frees is known only after the nodes have deleted the versions. So the
- * leader begins with an eighth of the history, and drops four times as much on each further
- * attempt. The third attempt drops all history, and comes before the waiting write times out. */
+ * The leader cannot predict how much disk space a compaction will free.  So it first drops an
+ * eighth of the history, and drops four times as much on each further attempt.  The third attempt
+ * drops all history, and happens before the waiting write times out. */
 static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -186,12 +189,12 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
     return retention->limit_bytes;
 }
 
-/* Returns a limit on the history's size in bytes, for a cluster of two data nodes and a witness (a
- * voter without data).  Returns UINT64_MAX if no limit is needed.
+/* Returns a limit in bytes on the history (the old versions of keys), or UINT64_MAX if no limit is
+ * needed.  Only a cluster of two data nodes and a witness (a voter without data) needs this limit.
  *
  * If the disk of either data node fills up, new writes are stored on only one node.  To prevent
- * that, the history stops growing when the free disk space is less than half of the history's size.
- * The history is only kept at that size and not shrunk, because the lack of space may be brief. */
+ * that, the history is capped at its current size once either node's free space falls below half
+ * that size.  The history is not shrunk, because the lack of space may be brief. */
 static uint64_t limit_for_copies(struct node *node, uint64_t history)
 {
     uint64_t *frozen = &node->retention->frozen_bytes;
@@ -219,9 +222,9 @@ static void compact(struct node *node, uint64_t now_ms)
         return;
     enum err err = statemachine_find_compaction(node->sm, wanted, before_ms, &revision);
     node_damaged(node, err);
-    /* statemachine_find_compaction keeps at least `wanted` bytes of history, so it finds nothing to
-     * drop if the oldest revision alone is large.  When disk space is short, drop the oldest
-     * revision anyway. */
+    /* statemachine_find_compaction keeps at least `wanted` bytes of history.  So it finds nothing
+     * to drop if dropping even the oldest revision would leave less than that.  When disk space is
+     * short, drop the oldest revision anyway. */
     if (err == OK && is_short && revision == compacted) {
         uint64_t oldest = max_u64(compacted, 1);
         revision = min_u64(oldest + 1, statemachine_applied_revision(node->sm));
@@ -267,8 +270,8 @@ static void expire_holds(struct retention *retention, uint64_t now_ms)
 }
 
 /* Decides whether to begin a sweep, which deletes compacted versions from the state.  A sweep
- * rewrites pages all over the file, so it is normally postponed until there is enough to delete,
- * and while reads still use old revisions.  The less disk space is free, the sooner the sweep
+ * rewrites pages all over the file, so it normally waits until there is enough to delete.  It also
+ * waits for reads that still use old revisions.  The less disk space is free, the sooner the sweep
  * begins. */
 static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
 {
@@ -290,8 +293,8 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     uint64_t state_gib = 1 + (space->state.used_bytes >> 30);
     uint64_t delay_ms = is_worthwhile ? SWEEP_DELAY_MIN_MS : SWEEP_DELAY_MS * state_gib;
     retention->needs_space = free_bytes / 2 <= unswept;
-    /* If writes would soon be refused for lack of space, delete all compacted versions, even those
-     * that reads still use. */
+    /* If writes would soon be refused for lack of space, delete all old versions of keys that have
+     * been compacted, even those that running reads still use. */
     if (free_bytes <= unswept / 2)
         statemachine_begin_sweep(node->sm, UINT64_MAX);
     else if (node->demanded_sweep > statemachine_horizon(node->sm) && !cuts_off_a_read)
@@ -311,12 +314,12 @@ static bool is_sweep_urgent(const struct node *node)
            space_last_sample(node)->is_tight;
 }
 
-/* Continues to delete compacted versions, within the processor time that this iteration of the
- * event loop has left.
+/* Continues to delete the old key versions that compaction has made obsolete.  Uses at most the
+ * processor time that is left in this iteration of the event loop (node->work).
  *
- * Unless the deletion is urgent, it is restrained in two ways.  It uses only a small part of that
- * time.  And it pauses while the write buffer is being flushed, to leave the remaining buffer space
- * to client writes.  The end of the flush wakes the node again. */
+ * If the deletion is not urgent, it uses only a small part of that time.  It then also pauses while
+ * the write buffer is being flushed, to leave the remaining buffer space to client writes.  The end
+ * of the flush wakes the node again. */
 static void sweep(struct node *node)
 {
     bool is_urgent = is_sweep_urgent(node);

@@ -1,8 +1,10 @@
-/* leader_info.c - answers OP_INFO with the leader's description of the cluster (struct
- * leader_view): each member's progress and health, and how many voters may fail.
+/* leader_info.c - answers a request for information about the cluster (OP_INFO).  The answer is the
+ * leader's description (struct leader_view): each member's progress and health, and how many voters
+ * may fail.
  *
- * A follower asks the leader for the description, which names members only by id. The follower then
- * waits until it has applied the leader's commit index, so that it knows those members' names. */
+ * A follower fetches that description from the leader.  The description names members only by id,
+ * and their names are in the replicated state.  So before it answers, the follower waits until it
+ * has applied the log up to the leader's commit index. */
 #include "leader_info.h"
 
 #include "../health/blocked_links.h"
@@ -21,8 +23,8 @@
 #include <holdfast/peer.h>
 #include <holdfast/statemachine.h>
 
-/* The minimum timeout for a follower's request to the leader.  If the request times out, the client
- * gets only the information that the follower has locally. */
+/* A follower asks the leader for its information about the cluster.  This is the minimum timeout
+ * for that request.  After a timeout, the client gets only what the follower knows locally. */
 enum { TIMEOUT_MS = 500 };
 
 /* ---- fault tolerance (docs/internals/HEALTH.md)
@@ -60,10 +62,10 @@ static bool is_majority(const struct graph *graph, unsigned set)
 
 /* Returns true if the voters in the set `alive` are certain to elect a leader.
  *
- * A node that cannot reach a majority cannot be elected.  Its vote cannot be relied on either,
- * because it may have the longest log.  So the loop removes such nodes from the set until the set
- * stops changing.  If any node other than a witness remains, the one with the longest log can
- * win. */
+ * A node that cannot reach a majority cannot be elected.  It may also have the longest log, and
+ * then refuses to vote for anyone else.  So the loop removes such nodes from the set until the set
+ * stops changing.  Each remaining node with data reaches a majority within the set, so the one with
+ * the longest log can win.  A witness has no data, and cannot lead. */
 static bool can_elect(const struct graph *graph, unsigned alive)
 {
     for (unsigned before = 0; alive != before;) {
@@ -75,8 +77,9 @@ static bool can_elect(const struct graph *graph, unsigned alive)
     return (alive & ~graph->witnesses) != 0;
 }
 
-/* Whether the cluster keeps serving with only the voters in the set `alive`. If the leader is among
- * them, a majority is enough, because the leader reaches every voter that it considers healthy. */
+/* Returns true if the cluster would keep serving with only the voters in the bit mask `alive`.  If
+ * the leader is among them, no election is needed.  They then only have to be a majority, because
+ * the leader can reach every voter that it considers healthy. */
 static bool serves(const struct graph *graph, unsigned alive)
 {
     return alive & graph->leader ? is_majority(graph, alive) : can_elect(graph, alive);
@@ -88,10 +91,12 @@ static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
     return peer == NULL || measured_round_trip_us(&peer->report.measured, to) > 0;
 }
 
-/* Returns true if the members `a` and `b` can reach each other.  It is enough that one of them has
- * measured a round trip to the other.  (A witness never measures any.)  If one of them is this
- * leader, no round trip is required, because a member that the leader cannot reach already counts
- * as unhealthy. */
+/* Returns true if the members `a` and `b` can reach each other.  Their link must not be blocked,
+ * and one of them must have measured a round trip to the other.  One is enough because a witness
+ * never measures round trips.
+ *
+ * If `a` or `b` is this node (the leader), no round trip is required.  A member that the leader
+ * cannot reach already counts as unhealthy. */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
     return a == b || ((has_round_trip(node, a, b) || has_round_trip(node, b, a)) &&
@@ -101,9 +106,11 @@ static bool is_linked(const struct node *node, raft_id a, raft_id b)
 /* Returns a bit mask of the voters that are healthy enough to count towards a majority, and sets
  * `is_weak` for the other voters.
  *
- * A voter with a full disk counts only if a majority has full disks, because new data is then
- * refused anyway.  A voter that lags never counts.  Writes would have to wait for it, or a witness
- * (a voter without a log) would refuse to vote for it. */
+ * A voter with a full disk normally does not count.  It does count if a majority has full disks,
+ * because the cluster then refuses new data anyway.
+ *
+ * A voter whose log lags never counts.  If the cluster depended on it, writes would have to wait
+ * for it to catch up, or a witness (a voter without a log) would refuse to elect it. */
 static unsigned find_sound_voters(const struct node *node, struct leader_view *view)
 {
     const struct raft_members *members = raft_members(node->raft, NULL, NULL);
@@ -242,10 +249,10 @@ void info_applied(struct node *node)
             (view->commit > statemachine_applied(node->sm) && !node_is_witness(node)))
             continue;
         TAILQ_REMOVE(&node->infos, op, link);
-        /* A witness (a voter without a log) learns of membership changes only from the reply to its
-         * next status report, so its list of members may be outdated.  If the list differs from the
-         * leader's, fail the request.  Otherwise the client would mistake the outdated list for the
-         * leader's. */
+        /* This node answers with its own list of members.  On a witness (a voter without a log),
+         * that list may be outdated, because a witness learns of membership changes only from the
+         * replies to its status reports.  So a witness fails the request if its list differs from
+         * the leader's.  Otherwise the client would mistake the outdated list for the leader's. */
         bool is_stale = node_is_witness(node) && !has_same_members(node, view);
         node_complete(node, op, is_stale ? ERR_NO_LEADER : OK);
     }

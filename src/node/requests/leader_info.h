@@ -11,9 +11,9 @@
 #include <holdfast/raft.h>
 
 void info_submit(struct node *node, struct op *op);
-/* Call after applying entries.  A request that has received the leader's answer still waits until
- * this node has applied the leader's commit index.  This function completes the requests whose wait
- * is over. */
+/* Call this after applying entries.  An OP_INFO request that has received the leader's description
+ * of the cluster still waits until this node has applied the log up to the leader's commit index.
+ * This function completes the requests whose wait is over. */
 void info_applied(struct node *node);
 /* Fails the requests whose deadline has passed at `now_ms`. UINT64_MAX fails all requests. */
 void info_expire(struct node *node, uint64_t now_ms);

@@ -2,18 +2,20 @@
  * clock.
  *
  * A client may rely on its lease for the full time to live, counted from when it *sent* its last
- * successful keepalive.  Three rules ensure that a lease never ends earlier, even if the leader
+ * successful keepalive.  These rules ensure that a lease never ends earlier, even if the leader
  * changes:
  *
  *   - The leader answers a keepalive only after a majority has confirmed that it still leads, as
  *     for a linearizable read.  So any later leader was elected after the keepalive was sent.
- *     A new leader gives each lease its full time again, minus the time that the lease has
+ *   - A new leader gives each lease its full time again, minus the time that the lease has
  *     certainly spent without a keepalive (see "the lease clock" below).
  *   - Once the leader has proposed an entry that ends a lease, it refuses keepalives for that
- *     lease, because the entry may be applied at any moment.  For the same reason, a new leader
- *     answers keepalives only after it has applied all entries of earlier terms.
- *   - If the leader's term ends while the expiry of a lease is still queued, the expiry is
- *     dropped.  Even if this node leads again, another leader may have renewed the lease.
+ *     lease, because the entry may be applied at any moment.
+ *   - A new leader answers keepalives only after it has applied all entries of earlier terms,
+ *     because one of those entries may end the lease.
+ *   - A leader may lose its leadership after it has queued the expiry of a lease, but before it
+ *     has proposed that expiry.  It then drops the expiry, and does not propose it in a later
+ *     term, because another leader may have renewed the lease in between.
  *
  * The state machine keeps the leases sorted by deadline (`due_ms`).  A deadline is valid only in
  * the term in which it was set.  Deadlines of earlier terms sort first, so a new leader recomputes
@@ -57,21 +59,26 @@
 
 enum {
     INTERVAL_MIN_MS = 20,
-    /* The leader writes the elapsed time into the Raft log at intervals of 1/INTERVAL_PART of the
-     * shortest lease's time to live.  A new leader does not know how much time has passed since the
-     * last of these entries, so an election can make a lease end that much later. */
+    /* The leader regularly writes the elapsed time into the Raft log.  The interval is the shortest
+     * time to live of any lease, divided by this number.  A new leader does not know how much time
+     * has passed since the last of these entries, so an election can delay the end of a lease by
+     * that time. */
     INTERVAL_PART = 20,
 };
 
 struct lease_clock {
-    /* The last term in which this node was leader and had applied all entries of earlier terms. */
+    /* The last term in which this node, as the leader, has applied all entries of earlier terms. */
     raft_term term;
-    uint64_t inherited_ms; /* The value of the replicated lease clock at the start of `term`. */
-    /* The leader regularly logs its elapsed time, to advance the replicated lease clock.  The next
-     * such entry covers the time since `counted_ms`.  While no lease needs the clock, `counted_ms`
-     * advances without an entry. */
+    /* The value that the replicated lease clock had at the start of `term`.  The lease clock counts
+     * the total time during which the cluster has had a leader. */
+    uint64_t inherited_ms;
+    /* The lease clock is the total time for which the cluster has had a leader.  The leader
+     * advances it by regularly proposing a log entry with the elapsed time.  The next such entry
+     * covers the time since `counted_ms`.  While no lease needs the clock, `counted_ms` advances
+     * without an entry. */
     uint64_t counted_ms;
-    /* True if some lease from an earlier term may not have had a keepalive in this term yet. */
+    /* True if there may be a lease that was granted in an earlier term and has had no keepalive in
+     * this term. */
     bool has_inherited;
 };
 
@@ -80,8 +87,8 @@ static bool is_running(const struct node *node)
     return node->role == RAFT_LEADER && node->lease_clock->term == node->term;
 }
 
-/* Returns the minimum time that the lease had gone without a keepalive when this node became
- * leader.  Returns 0 if that time is unknown. */
+/* Returns how long, at least, the lease had already gone without a keepalive when this node became
+ * leader.  Returns 0 if that is unknown. */
 static uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease)
 {
     bool is_known = is_running(node) && lease->renewal == LEASE_TIMED;
@@ -96,24 +103,27 @@ static uint64_t lease_clock_deadline(const struct node *node)
     uint64_t span_ms = statemachine_silent_ttl_ms(node->sm, node->term);
     if (!is_running(node) || !modes_can_begin_own_work(node) || span_ms == UINT64_MAX)
         return UINT64_MAX;
-    /* The leader logs its elapsed time at intervals, and the time since the last of those entries
-     * is lost at an election.  If every term were shorter than the interval, leases from earlier
-     * terms would never expire.  So while such leases may exist, also limit the interval to a
-     * fraction of this term's length so far. */
+    /* At intervals, the leader records in the log how much time has passed, so that the next leader
+     * can continue the leases' countdowns.  The time since the last record is lost at an election.
+     * If every term were shorter than the interval, nothing would be recorded, and leases from
+     * earlier terms would never expire.  So while such leases may exist, also limit the interval to
+     * a fraction of this term's length so far. */
     if (clock->has_inherited)
         span_ms = min_u64(span_ms, clock->counted_ms - node->led_since_ms);
     return clock->counted_ms + max_u64(span_ms / INTERVAL_PART, INTERVAL_MIN_MS);
 }
 
 /* On the leader, proposes an entry that advances the lease clock, if such an entry is due.  The
- * lease clock is a replicated counter of elapsed time (see the top of this file).  Returns false if
- * the leader has not yet applied all entries of earlier terms. */
+ * lease clock is a replicated counter of elapsed time, from which a new leader learns how long a
+ * lease has gone without a keepalive.  Returns false if the leader has not yet applied all entries
+ * of earlier terms. */
 static bool lease_clock_run(struct node *node)
 {
     struct lease_clock *clock = node->lease_clock;
     raft_index last = raft_last_index(node->raft);
-    /* Read the clock only after reading `last`.  Every lease that was granted up to entry `last`
-     * was then requested before `now_ms`, so its countdown cannot start too early. */
+    /* Read `last` first and the time second.  The command below starts the countdown of all leases
+     * that were granted up to entry `last`.  In this order, all of them were requested before
+     * `now_ms`, so no countdown starts too early. */
     uint64_t now_ms = node_now(node);
     if (node->led_term != node->term) {
         node->led_term = node->term;
@@ -197,9 +207,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL)
         return ERR_NO_LEASE;
-    /* A lease cannot be renewed once the leader has proposed to end it.  A keepalive also cannot
-     * renew the implicit lease of a key with a time to live (`single`).  Only a write to that key
-     * renews such a lease. */
+    /* A keepalive cannot renew a lease once the leader has proposed to end that lease.  Nor can it
+     * renew a `single` lease, which a put with a time to live has created for one key.  Only a
+     * write to that key renews a `single` lease. */
     if (!command->readonly && (ends || lease->info.single))
         return ERR_NO_LEASE;
     if (!command->readonly) {
@@ -258,9 +268,9 @@ static void on_renewal_logged(struct op *logged)
     internal_op_done(logged);
 }
 
-/* If this is the lease's first keepalive in this term, proposes an entry that records the renewal
- * and returns true. The keepalive `op` is retried once that entry is applied. Returns false if no
- * entry is needed. */
+/* If `op` is the first keepalive for the lease `id` in this Raft term, proposes a log entry that
+ * records the renewal, and returns true.  `op` is submitted again once that entry is applied.
+ * Returns false if this term has already recorded a renewal of the lease. */
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
     if (statemachine_lease(node->sm, id)->renewal == node->term)
@@ -282,9 +292,10 @@ bool leases_confirmed(struct node *node, struct op *op)
     if (!op_is_write(op) || op->write.confirming_term == 0)
         return false;
     if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
-        /* A majority was asked to confirm this node's leadership for the keepalive, but in an
-         * earlier term.  Since then, another leader may have logged the end of the lease, and this
-         * node may not have applied that entry yet.  So ask for a new confirmation. */
+        /* Before it answers a keepalive, the leader asks a majority to confirm that it still leads.
+         * For this keepalive, it asked in an earlier term.  Since then, another leader may have
+         * logged the end of the lease, and this node may not have applied that entry yet.  So ask
+         * for a new confirmation. */
         submit_keepalive(node, op);
         return true;
     }
@@ -331,9 +342,11 @@ void leases_start(struct node *node)
 }
 
 /* Returns true if lease expiry is suspended, because this node is applying a slow entry or has just
- * finished one.  The node answers no keepalives while it applies the entry, and a client sends its
- * next keepalive only after the previous one was answered.  The client must not lose its lease
- * because of this delay. */
+ * finished one.
+ *
+ * The node answers no keepalives while it applies the entry, and a client sends its next keepalive
+ * only after the previous one was answered.  Without the suspension, a healthy client could thus
+ * lose its lease. */
 static bool is_suspended(struct node *node, uint64_t now_ms)
 {
     struct expiry *expiry = node->expiry;

@@ -1,16 +1,16 @@
 /* queries.c - reads the state for a client, and copies the result into the client's request.
  *
  * A small value is read at once.  Everything else is a *large read*: it waits in a queue (reads.c),
- * and proceeds in parts, each with a budget of processor time.  Log entries are applied between the
- * parts.  They do not affect the result, because a read of keys stays at one fixed revision.
+ * and proceeds in parts, each with a budget of processor time.  Log entries may be applied between
+ * the parts.  That does not affect the result, because a read of keys stays at one fixed revision.
  *
  * Even a small read is deferred in three cases:
  *
  *   - The current iteration of the event loop has already waited too long for the disk.
  *   - The read needs disk pages that are not cached.  The store fetches them in the background.
  *   - The read asks for an old version of a key, or for the revision at a given time.  These
- *     lookups can be slow, because they read other changes on their way.  So each iteration
- *     serves only a limited amount of them at once, and queues the rest like large reads. */
+ *     lookups search the history, which can be slow.  So each iteration spends only a limited
+ *     time on them, and queues the remaining ones like large reads. */
 #include "queries.h"
 
 #include "access.h"
@@ -56,18 +56,22 @@ static void set_seen(struct read_point *read, struct moment moment)
     read->seen_time_ms = moment.time_ms;
 }
 
-/* Returns true if a read may look up a past revision now.  A queued read always may, because it has
- * its own budget of processor time in `work`.  For a newly arrived read, `work` is NULL.  All newly
- * arrived reads share one limit per iteration of the event loop. */
+/* Returns true if there is enough processor time left for a read to look up a past revision now.
+ *
+ * A read that was queued has its own time budget in `work`, so the answer is always true.  A read
+ * that is served on arrival passes NULL.  All of those reads share one time limit per iteration of
+ * the event loop. */
 static bool may_look_up_past(const struct node *node, const uint64_t *work)
 {
     return work != NULL || node->past_lookups_work < PAST_LOOKUPS_WORK_MAX;
 }
 
-/* Charges the processor time that was spent on looking up a past revision.  The time is subtracted
- * from the read's own budget `*work`.  If `work` is NULL, the time counts toward a limit that all
- * new reads share in each event loop iteration.  `work_before` is the value of
- * statemachine_rows_work before the lookup. */
+/* Accounts for the processor time that a read has spent on looking up a past revision.  The time is
+ * subtracted from the read's own budget `*work`.
+ *
+ * A read that runs as soon as it arrives has no budget, and passes NULL as `work`.  Its time counts
+ * toward a limit that all such reads share in each event loop iteration.  `work_before` is the
+ * value of statemachine_rows_work before the lookup. */
 static void charge_past_lookup(struct node *node, uint64_t *work, uint64_t work_before)
 {
     uint64_t spent = statemachine_rows_work(node->sm) - work_before;
@@ -79,10 +83,12 @@ static void charge_past_lookup(struct node *node, uint64_t *work, uint64_t work_
     node->work_done += spent;
 }
 
-/* Converts read->at, a point in the past such as a time, to a revision, and stores it in
- * read->seen_revision.  Returns false if such lookups have used up their processor time for this
- * iteration of the event loop.  The caller must then put the request in the queue of large
- * reads. */
+/* Converts `read->at`, a point in the past such as a time, to a revision, and stores it in
+ * `read->seen_revision`.
+ *
+ * Newly arrived reads share a limit on the processor time for such lookups, per iteration of the
+ * event loop.  Returns false if that limit is used up.  The caller must then put the request in the
+ * queue of large reads. */
 static bool resolve(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     struct moment moment;
@@ -96,9 +102,11 @@ static bool resolve(struct node *node, struct read_point *read, uint64_t *work, 
 }
 
 /* Chooses the revision at which the request reads, and stores it in read->view, unless an earlier
- * call has done so.  Returns false if the revision requires a lookup in the history that may not
- * run now; the caller must then queue the request as a large read.  Otherwise returns true, and may
- * set `*err`. */
+ * call has done so.
+ *
+ * A read at a past time needs a lookup in the history.  Returns false if this iteration of the
+ * event loop has no processor time left for such lookups.  The caller must then queue the request
+ * as a large read.  Otherwise returns true, and may set `*err`. */
 static bool choose_view(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     if (read->view.revision != 0)
@@ -162,8 +170,9 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
 {
     struct list_query query = op->list.query;
     struct auth_identity identity = { 0 };
-    /* A list with a delimiter is allowed even if the client may read only a part of the range
-     * (access.c). So the list must skip the keys that the client may not read. */
+    /* A list with a delimiter groups keys into folders, like a directory listing.  access.c allows
+     * such a list even if the client may read only a part of the range.  So the list itself must
+     * skip the keys that the client may not read. */
     if (query.delimiter.size > 0 && token_of(op) != 0) {
         statemachine_identify(node->sm, &op->credential, &identity);
         query.reader = &identity.rights;
@@ -192,7 +201,7 @@ static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err
     return done;
 }
 
-/* Reading the history does not hold back compaction, as listing keys does.  Changes that are
+/* Unlike a listing of keys, a read of the history does not delay compaction.  Changes that are
  * compacted during the read are simply missing from the result. */
 static bool read_history(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
@@ -230,9 +239,9 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 
 /* ---- roles, tokens and leases */
 
-/* Reads a lease and a page of its keys.  Other clients may have attached keys to the lease, and
- * this client may not be allowed to see those keys.  So the permissions are checked only after the
- * page has been read. */
+/* Reads a lease and a page of its keys.  The lease may include other clients' keys, which the
+ * requesting client may not be allowed to see.  So its permissions can be checked only after the
+ * page has been read, when the keys are known. */
 static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct lease_get_op *get = &op->lease;
@@ -269,9 +278,9 @@ static enum err authorize_listing(struct node *node, const struct lease *lease, 
     return statemachine_authorize_lease(node->sm, lease->info.id, token, ACCESS_READ, work);
 }
 
-/* Reads a page of leases in a single call, with a fixed budget of processor time, so that the
- * page's length does not depend on the node's load. The time spent is then subtracted from the
- * caller's budget `*share`. */
+/* Reads a whole page of leases in a single call.  The page has its own fixed budget of processor
+ * time, so that its length does not depend on the node's load.  Afterwards, the time spent is
+ * subtracted from the caller's budget `*share`. */
 static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum err *err)
 {
     struct lease_list_op *page = &op->leases;

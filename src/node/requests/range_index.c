@@ -118,10 +118,10 @@ void ranges_remove(struct ranges *ranges, struct range_node *node)
 struct range_node *ranges_find_containing(const struct ranges *ranges, struct slice key)
 {
     struct range_node *node = ranges->root;
-    /* The search never has to backtrack.  It goes left if some range in the left subtree ends after
-     * the key.  Either that range contains the key, or it begins after the key.  In the second
-     * case, this node's range and all ranges in the right subtree also begin after the key, so none
-     * of them can contain it. */
+    /* The search follows a single path down the tree, which is sorted by lower bound.  It goes left
+     * if some range in the left subtree ends after the key.  That cannot miss a match.  If that
+     * range does not contain the key, it must begin after the key.  Then so do this node's range
+     * and all ranges to its right. */
     while (node != NULL) {
         if (node->left != NULL &&
             (node->left->top.size == 0 || slice_compare(key, node->left->top) < 0)) {

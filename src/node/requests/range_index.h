@@ -17,8 +17,8 @@
 #include <holdfast/slice.h>
 
 struct range_node {
-    /* The range has the keys with lower <= key < upper. An empty slice means no bound. The caller
-     * sets both fields, and keeps their bytes valid while the node is in the index. */
+    /* The range has the keys with lower <= key < upper.  An empty slice means no bound.  The caller
+     * sets both fields, and keeps their bytes valid while this struct is in the index. */
     struct slice lower, upper;
     /* The remaining fields are private to range_index.c. */
     struct range_node *left, *right;

@@ -2,9 +2,9 @@
  * queries.c perform it.
  *
  * A linearizable read needs a *read index*: a log index that covers everything committed before the
- * read arrived (ReadIndex, thesis 6.4).  The read is served once that index is applied.  All reads
- * of one iteration of the event loop share one request for a read index, called a *round*.  The
- * leader asks its Raft core, and a follower asks the leader.
+ * read arrived (ReadIndex, thesis 6.4).  The read is served once that index is applied.  The leader
+ * gets the index from its Raft core, and a follower gets it from the leader.  All reads of one
+ * iteration of the event loop share one request for a read index, called a *round*.
  *
  * A read passes through these lists of `struct reads` in order, and skips those that it does not
  * need:
@@ -13,8 +13,8 @@
  *   rounds     waits for the read index
  *   applying   waits until the read index is applied
  *   behind     waits for a future revision, or for compacted versions to be deleted
- *   cold       waits for pages from the disk, or
- *   large      is served in several turns */
+ *   cold       waits for pages from the disk
+ *   large      is too large to serve at once, and is served in several steps */
 #include "reads.h"
 
 #include "../health/serving.h"
@@ -46,15 +46,15 @@ enum {
     /* If a follower's request for a read index was refused or did not reach the leader, the
      * follower waits this long before it asks again. */
     RETRY_MS = 20,
-    /* Once an unfinished read has collected more bytes than this, it runs before the same client's
-     * other reads, so that it finishes and frees its memory soon. */
+    /* Once an unfinished read has collected more bytes than this, it gets priority over the same
+     * client's other reads, so that it finishes and frees its memory soon. */
     RESULT_BYTES_MAX = 64 * 1024,
-    /* Large reads take turns, and each keeps its partial result in memory.  At most this many reads
-     * with more than RESULT_BYTES_MAX may take turns.  Any further such read runs to its end before
-     * all other reads. */
+    /* Large reads take turns, and each keeps its partial result in memory meanwhile.  To bound that
+     * memory, at most this many reads whose result exceeds RESULT_BYTES_MAX may take turns.  If
+     * another read's result grows that large, that read goes first and runs until it ends. */
     LARGE_RESULTS_MAX = 4,
-    /* A large read runs in several turns.  This is the processor time that each turn costs in
-     * addition to reading the state, in units of about 50 ns (node->work). */
+    /* A large read runs in several turns.  This is the fixed overhead of one turn, on top of the
+     * time for reading the state.  It is processor time, in units of about 50 ns (node->work). */
     WORK_PER_READ = 2048,
     /* While more than WAITS_MAX reads wait for a future revision, a periodic check fails the oldest
      * ones with ERR_OVERLOADED.  One check fails at most this many. */
@@ -76,8 +76,8 @@ struct reads {
     struct op_list asking;
     struct round rounds[ROUNDS_MAX];
     struct op_list applying; /* These reads have their read index, and wait until it is applied. */
-    /* These reads wait for a future revision (`min_revision`), or for compacted versions to be
-     * deleted (`min_swept`). */
+    /* These reads wait until this node reaches the revision op->read.min_revision, or until it has
+     * deleted the old key versions that were compacted at op->read.min_swept. */
     struct op_list behind;
     /* These reads wait for disk pages that are being fetched in the background. The list is sorted
      * by op->read.awaited_pages. */
@@ -89,13 +89,14 @@ struct reads {
     /* The reads that are too large to serve in one go.  They take turns, and each turn has a budget
      * of processor time. */
     struct fair_queue large;
-    /* How many reads in `large` have collected more than RESULT_BYTES_MAX. */
+    /* The number of reads in `large` whose results so far exceed RESULT_BYTES_MAX. */
     uint32_t n_large_results;
     uint64_t ask_ms; /* A follower does not ask the leader for a read index before this time. */
 
-    /* node->fresh_ms is the time up to which the applied state is known to be complete.  It
-     * advances to `fresh_next_ms` once the entry `fresh_next_commit` is applied.  `fresh_next_ms`
-     * is 0 if no such update is pending. */
+    /* A pending update of `node->fresh_ms`.  That field is a time: the applied state is known to
+     * include every write that was committed before it.  Once the entry at index
+     * `fresh_next_commit` is applied, `node->fresh_ms` advances to `fresh_next_ms`.  If no update
+     * is pending, `fresh_next_ms` is 0. */
     uint64_t fresh_next_ms;
     raft_index fresh_next_commit;
 };
@@ -132,8 +133,9 @@ static void done(struct node *node, struct op *op, enum err err, uint64_t stalen
 
 /* ---- tracking how stale the applied state may be */
 
-/* Records that every write that was committed before the time `fresh_ms` has an index of at most
- * `commit`.  Once the entry `commit` is applied, `node->fresh_ms` advances to `fresh_ms`. */
+/* Records that every write that was committed before the time `fresh_ms` has a log index of at most
+ * `commit`.  Once this node has applied the entry `commit`, its state is up to date as of that
+ * time, and `node->fresh_ms` advances to `fresh_ms`. */
 static void note_fresh(struct node *node, uint64_t fresh_ms, raft_index commit)
 {
     if (fresh_ms <= node->fresh_ms)
@@ -158,8 +160,8 @@ static uint64_t staleness_of(struct node *node)
 {
     reads_update_freshness(node);
     if (node->fresh_ms == 0)
-        /* This process has never had a leader's confirmation, so the state may be arbitrarily
-         * old. */
+        /* No leader has confirmed this node's state since the node started, so the state may be
+         * arbitrarily old. */
         return UINT64_MAX;
     return excess(node_now(node), node->fresh_ms);
 }
@@ -191,10 +193,11 @@ static raft_index visible_index(const struct node *node, const struct op *op)
     return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
 }
 
-/* Returns true if the read must wait until a partly applied log entry has been applied completely.
- * A read of a lease must wait because leases are not versioned, so it would see half of the entry's
- * effects.  A read of the history must wait because it would lack the entry's revision, which reads
- * of keys may already show. */
+/* Returns true if the read must wait for the rest of a partly applied log entry.
+ *
+ * Leases are not versioned, so a read of a lease would see only some of the entry's effects.  A
+ * read of the history would miss the entry's revision, although reads of keys may already show that
+ * revision. */
 static bool waits_for_unfinished_entry(const struct node *node, const struct op *op)
 {
     if (op->type == OP_HISTORY)
@@ -211,9 +214,11 @@ static bool has_large_result(const struct op *op)
  * client.
  *
  * A read that has already collected a large result should finish soon, to free that memory.  So it
- * goes second in its client's queue instead of last, and at most two of a client's reads with large
- * results take turns.  If the node has more than LARGE_RESULTS_MAX reads with large results, this
- * read runs before all others until it ends. */
+ * goes second in its client's queue instead of last.  The effect is that at most two such reads of
+ * a client alternate, while its other reads wait.
+ *
+ * If the node has more than LARGE_RESULTS_MAX reads with large results, `op` instead runs before
+ * all other reads until it ends. */
 static void queue_large(struct node *node, struct op *op)
 {
     struct reads *r = node->reads;
@@ -317,8 +322,8 @@ void reads_submit(struct node *node, struct op *op)
     op->read.view.revision = 0;
     op->read.awaited_pages = 0;
     op->read.page_waits = 0;
-    /* If `sub` is not 0, the read also sees the first changes of the next revision.  It must then
-     * wait until that revision is applied. */
+    /* If `sub` is not 0, the read also sees the first `sub` changes of the revision after
+     * `op->read.revision`.  The read must then wait until that later revision is applied. */
     uint64_t last_revision = op->read.sub > 0 ? op->read.revision + 1 : op->read.revision;
     op->read.min_revision = max_u64(op->read.min_revision, last_revision);
     enum err refusal = serving_refusal(node, GATE_DATA);
@@ -386,8 +391,9 @@ static struct round *free_round(struct node *node)
 static void requeue_round(struct node *node, struct round *round)
 {
     round->active = false;
-    /* Put the round's reads at the front of `asking`, because they are older than the reads there.
-     * TAILQ has no prepend for lists, so concatenate twice. */
+    /* Put the reads that were waiting for this round's read index back into `asking`.  They go to
+     * the front, because they are older than the reads already there.  TAILQ cannot prepend a list,
+     * so concatenate twice. */
     TAILQ_CONCAT(&round->ops, &node->reads->asking, link);
     TAILQ_CONCAT(&node->reads->asking, &round->ops, link);
 }
@@ -550,9 +556,9 @@ static void expire_large(struct node *node, uint64_t now_ms, enum err err)
     expire(node, &over, now_ms, err);
 }
 
-/* If too many reads are waiting for a future revision, fails the oldest of them, because the newer
- * ones will usually get their revision soon.  Each call fails only a few reads, because a refused
- * client may retry immediately. */
+/* If too many reads are waiting for a future revision, fails those that have waited longest.  The
+ * newer reads are kept because they will usually get their revision soon.  Each call fails at most
+ * EVICTIONS_PER_TICK reads, because a refused client may retry immediately. */
 static void evict_oldest_waiters(struct node *node)
 {
     for (int n = 0; n < EVICTIONS_PER_TICK && node->reads->n_behind > WAITS_MAX; n++) {

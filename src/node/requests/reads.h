@@ -1,6 +1,6 @@
-/* reads.h - serves client reads. Each read waits until this node's state is as recent as the read
- * demands, and queries.c then performs it. Other requests that need a recent state wait here
- * too. */
+/* reads.h - serves client reads.  Each read waits until this node's state is as recent as the read
+ * demands, and queries.c then performs it.  Requests other than reads also wait in this module if
+ * they need a recent state. */
 #ifndef NODE_REQUESTS_READS_H
 #define NODE_REQUESTS_READS_H
 
@@ -16,30 +16,33 @@ void reads_start(struct node *node);
  * complete during this call.  The request fails with ERR_OVERLOADED if READS_MAX reads are
  * pending. */
 void reads_submit(struct node *node, struct op *op);
-/* On the leader, obtains a read index for a follower. The request completes as soon as the index is
- * in op->read.index, without waiting for it to be applied. */
+/* On the leader, obtains a read index for a follower.  The request completes as soon as the index
+ * is in op->read.index.  It does not wait until the leader has applied the log up to that index. */
 void reads_submit_index_only(struct node *node, struct op *op);
 /* Makes a request of any type wait, like a linearizable read, until this node has applied every
  * entry that is committed now.  Then calls node->on_barrier_passed, which continues the request. */
 void reads_submit_barrier(struct node *node, struct op *op);
-/* Works like reads_submit_barrier, for a request to which this node has denied access based on a
- * possibly outdated state.  Even an unauthorized client can cause such requests.  So they wait only
- * briefly, and if AUTH_RECHECKS_MAX are already waiting, further ones fail with ERR_OVERLOADED. */
+/* Works like reads_submit_barrier, but is used to check a request again after this node has denied
+ * it access, because the node's state may have been out of date.  Even an unauthorized client can
+ * cause these rechecks, so they wait only briefly.  If AUTH_RECHECKS_MAX rechecks are already
+ * waiting, `op` fails with ERR_OVERLOADED. */
 void reads_submit_auth_recheck(struct node *node, struct op *op);
 /* Sends a single read index request (Raft's ReadIndex) on behalf of all reads that are waiting for
  * a read index. */
 void reads_run(struct node *node);
-/* Continues the reads that are too large to serve at once, within the budget node->work. */
+/* Continues the reads that are too large to serve at once.  Spends at most the processor time
+ * budget in `node->work`. */
 void reads_run_large(struct node *node);
-/* Retries the reads that waited for disk pages, if the state store has fetched those pages. */
+/* Retries each read that was put aside because its LMDB pages were not in memory, if the state
+ * store has since fetched those pages from disk. */
 void reads_on_pages(struct node *node);
 /* Fails the reads that were cancelled, or whose deadline has passed at `now_ms`.  Pass UINT64_MAX
  * to fail all reads. */
 void reads_expire(struct node *node, uint64_t now_ms);
 void reads_refuse_all(struct node *node, enum err err);
 
-/* Handles the answer to the read index request with the number `tag`.  If `ok` is false, the
- * request has failed and will be retried. */
+/* Handles the answer to this node's request for a read index.  `tag` is the number of that request.
+ * If `ok` is false, the request has failed and will be retried. */
 void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index);
 /* On a follower, takes the leader's answer to a request for a read index. */
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame);
@@ -52,8 +55,8 @@ void reads_new_leader(struct node *node);
  * request is repeated after a short delay. */
 void reads_peer_lost(struct node *node, raft_id peer);
 
-/* Updates node->fresh_ms from the Raft core's latest heartbeats.  The applied state contains every
- * write that the cluster committed before that time. */
+/* Updates node->fresh_ms from the Raft core's latest heartbeats.  node->fresh_ms is a time: this
+ * node has applied every write that the cluster committed before it. */
 void reads_update_freshness(struct node *node);
 
 #endif

@@ -1,14 +1,13 @@
 /* watches.c - delivers changes to watches.
  *
  * All waiting watches on the same range of keys form a group, called a *topic*.  The topics are
- * kept in an index of ranges.  The node reads the key of each new change once, and looks it up in
- * that index.  Each topic whose range contains the key is removed from the index with all its
- * watches, and records the change's revision.  So finding the affected watches costs no more for
- * ten thousand watches than for one.
+ * kept in an index by key range.  The node looks up the key of each new change in that index once.
+ * It removes each matching topic from the index, and notes the change's revision in the topic.  So
+ * the lookup costs no more for ten thousand watches on a range than for one.
  *
- * The topic's watches then read their changes from that revision on, one watch after the other.
- * Each watch request completes with the changes that it has read.  To get later changes, the
- * client's handler submits a new request. */
+ * The watches of a matching topic then take turns reading their changes, starting at the noted
+ * revision.  Each watch request completes with the changes that it has read.  To get later changes,
+ * the API handler submits a new request. */
 
 #include "watches.h"
 
@@ -38,8 +37,8 @@ enum {
     /* The interval at which all watches are checked for deadlines and cancellation. The check
      * visits every watch, so it must not run often. */
     SCAN_MS = 200,
-    /* The delay before a check that watches_scan_soon requests grows by 1 ms per SCANNED_PER_MS
-     * watches.  This limits the share of time spent on checks. */
+    /* watches_scan_soon schedules an early check of all watches.  It delays that check by 1 ms for
+     * every SCANNED_PER_MS watches, which limits the share of time spent on checks. */
     SCANNED_PER_MS = 1000,
     /* A watch that has `needs_leader` set fails once the node has been without a leader for
      * CUT_OFF_RETRIES * node_retry_ms().  An ordinary election takes less time. */
@@ -50,8 +49,8 @@ enum {
     /* The processor time that completing one watch request costs, in the units of `node->work`
      * (about 50 ns). */
     WORK_COMPLETE = 256,
-    /* Formatting and sending this many bytes of changes is counted as one unit (about 50 ns) of the
-     * processor time budget, node->work. */
+    /* Formatting and sending this many bytes of changes costs one unit (about 50 ns) of the
+     * processor time budget `node->work`. */
     SENT_PER_WORK = 8,
     /* The first revision that can have a change. Revision 1 is the empty store. */
     FIRST_CHANGE = 2,
@@ -64,27 +63,32 @@ struct topic {
     struct range_node range;
     struct op_list watches; /* The requests are linked through op->watch.link, not op->link. */
     bool has_changes;
-    /* If `has_changes` is true, the revision of the first change to a key in the range. */
+    /* If `has_changes` is true, the revision of the change that set it: the first change to a key
+     * in the range since these watches began to wait. */
     uint64_t first_change;
-    /* Links the topic into the list `topics` of struct watches, while `has_changes` is true. */
+    /* This struct (a topic) groups the watches on one key range.  While `has_changes` is true,
+     * `link` keeps the topic in the list `topics` of struct watches. */
     TAILQ_ENTRY(topic) link;
     unsigned char bytes[]; /* Holds the bytes of range.lower and range.upper. */
 };
 
 struct watches {
-    struct ranges idle; /* The groups of watches (topics) whose range has had no change yet. */
-    /* The topics whose key range has had a change, so that their watches must be served. */
+    /* A topic is a group of watches on the same key range.  These are the topics whose range has
+     * had no change yet. */
+    struct ranges idle;
+    /* The groups of watches (topics) whose key range has had a change.  Their watches are due to be
+     * answered. */
     TAILQ_HEAD(topic_list, topic) topics;
     /* New watches that start at an existing revision, and have not searched the history for changes
-     * yet.  They do not belong to any element of `topics` or `idle`. */
+     * yet.  They are not part of any group in `topics` or `idle`. */
     struct op_list submitted;
     /* Watches that have searched part of the history without finding a change, and must search
      * further.  They do not belong to any `struct topic`. */
     struct op_list behind;
     struct op_list ops; /* All pending watches, linked through op->link. */
     uint32_t n;
-    /* Every change before this position has already been matched against the key ranges in
-     * `idle`. */
+    /* A position in the history of changes to keys.  Every earlier change has already been matched
+     * against the key ranges of the watches in `idle`. */
     struct kv_position dispatched;
     uint64_t scan_ms;
     /* If the node still has no leader at this time, the watches that have `needs_leader` set
@@ -213,18 +217,19 @@ static bool has_undispatched(const struct node *node)
 
 /* ---- reading the changes for each watch */
 
-/* Returns true if the watch has `no_wait` set and has seen all changes, so it must complete.  The
- * watch must reach the latest revision that reads can see, even if the log entry of that revision
- * is still being applied. */
+/* Returns true if the watch has `no_wait` set and has seen all changes, so it must complete.  "All
+ * changes" includes the latest revision that reads can see, even if that revision's log entry is
+ * still being applied. */
 static bool is_at_end(const struct node *node, const struct watch_cursor *cursor)
 {
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
-/* Returns true if a watch with a key pattern has passed its deadline or was cancelled.  The
- * periodic check (watches_scan) normally ends such watches, but it skips a watch whose range has
- * new changes.  So it would never end a watch whose range keeps changing only in keys that do not
- * match the pattern. */
+/* Returns true if a watch with a key pattern has passed its deadline or was cancelled.
+ *
+ * The periodic check (watches_scan) normally ends overdue watches, but it skips any watch whose
+ * range has new changes, because that watch is about to get a response.  With a pattern, however,
+ * the range may keep changing without any key matching.  The watch would then never end. */
 static bool is_overdue(struct node *node, const struct op *op)
 {
     return op->watch.cursor->match.size > 0 &&
@@ -282,24 +287,26 @@ void watches_run(struct node *node)
     struct watches *all = node->watches;
     struct op *op;
     if (statemachine_readable(node->sm) > statemachine_applied(node->sm))
-        /* A partly applied entry is still deleting keys, although reads already treat those keys as
-         * deleted.  Watches must wait until the entry has produced all of its changes. */
+        /* A log entry with a large delete is only partly applied.  Reads already treat all of its
+         * keys as deleted, but watches must wait until each key has really been deleted and has
+         * produced its change. */
         return;
-    /* node->work is this function's budget of processor time.  One quarter goes to finding the new
-     * changes for the watches.  Another quarter is reserved for watches that search a long
-     * history. */
+    /* `node->work` is this function's budget of processor time.  At most one quarter goes to
+     * matching new changes against the watched key ranges, in the loop just below.  Another quarter
+     * is reserved for watches that must search a long history. */
     uint64_t quarter = node->work / 4;
     uint64_t work = quarter;
     statemachine_begin_batch(node->sm);
     while (work > 0 && has_undispatched(node))
         dispatch(node, &work);
     node->work -= quarter - work;
-    /* Most watches need only a short search. Serve those first, so that they do not wait for
-     * watches that search a long history. */
+    /* Most watches need only a short search of the history.  Serve those first, so that they do not
+     * wait for watches that need a long search. */
     while (node->work > quarter && (op = next_ready(all)) != NULL)
         take_turn(node, op, WORK_FIRST_TURN);
-    /* The watches in `behind`, which search a long history, always get a quarter of the processor
-     * budget (`node->work`), even if the loop above overspent on a revision with many changes. */
+    /* The watches in the list `behind` are searching a long history.  They always get a quarter of
+     * the processor time budget (`node->work`), even if the loop above has used more than its share
+     * on a revision with many changes. */
     node->work = max_u64(node->work, quarter);
     uint64_t unused = node->work - quarter;
     while (node->work > unused && (op = TAILQ_FIRST(&all->behind)) != NULL)
@@ -353,9 +360,9 @@ static bool has_changes(const struct op *op)
     return topic != NULL && topic->has_changes;
 }
 
-/* Completes a watch request that has no changes to deliver.  If the watch was still waiting for a
- * change in its range, none of the changes so far concerns it.  So its cursor skips them, and the
- * client's next request need not search them. */
+/* Completes a watch request that has no changes to deliver.  If the watch was idle, waiting for a
+ * change in its range, then no change so far concerns it.  In that case, advance the watch's cursor
+ * past those changes, so that the client's next request need not search them. */
 static void expire(struct node *node, struct op *op, enum err err)
 {
     if (op->watch.topic != NULL && !has_changes(op))
@@ -393,9 +400,10 @@ void watches_scan(struct node *node, uint64_t now_ms)
     struct op *op, *next;
     if (now_ms < all->scan_ms && !reauthorize && !node->modes.stopping)
         return;
-    /* Watches that need a leader fail at `cut_off_ms`, so keep postponing that time while there is
-     * a leader.  Also postpone it if this function has not run for a long time, because the leader
-     * may have been lost only a moment ago. */
+    /* A watch with `needs_leader` fails if there is still no leader at `cut_off_ms`.  So keep
+     * postponing that time while there is a leader.  Also postpone it if this function has not run
+     * for a long time.  The old time has then passed, although the leader may have been lost only a
+     * moment ago. */
     uint64_t patience_ms = CUT_OFF_RETRIES * node_retry_ms(node);
     if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->scan_ms + patience_ms)
         all->cut_off_ms = now_ms + patience_ms;

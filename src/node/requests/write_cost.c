@@ -1,9 +1,12 @@
 /* write_cost.c - computes how long the leader pauses between two writes that are expensive to
  * apply.
  *
- * The basic pause is three times as long as the last expensive write took from its proposal to its
- * answer.  While ordinary writes keep arriving, the pause is extended.  It can then last up to 30
- * times as long as it took to apply the expensive write. */
+ * The basic pause is three times the duration of the last expensive write, measured from its
+ * proposal to its answer.
+ *
+ * While ordinary writes keep arriving, the pause is extended.  The extended pause lasts at most 30
+ * times the time spent on applying the last expensive write, measured from its commit to its
+ * answer. */
 #include "write_cost.h"
 
 #include <holdfast/arithmetic.h>
@@ -11,11 +14,12 @@
 enum {
     PAUSE_FACTOR = 3,
     BUSY_PAUSE_FACTOR = 30,
-    /* Ordinary writes extend the pause between two expensive writes, but only until the next
-     * expensive write has waited this long.  This is well below a request's default timeout. */
+    /* While ordinary writes keep arriving, the leader extends its pause between two expensive
+     * writes.  The extension ends once the next expensive write has waited this long, which is well
+     * below a request's default timeout. */
     BUSY_WAIT_US_MAX = 1000 * 1000,
-    /* The pause between two expensive writes is at most this long, not counting any extension.  The
-     * limit lets the next expensive write be proposed before its request times out. */
+    /* The maximum pause between two expensive writes, before ordinary writes extend it.  The cap
+     * ensures that the next expensive write is proposed before its request times out. */
     PAUSE_US_MAX = 3 * 1000 * 1000,
 };
 

@@ -10,18 +10,21 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The pause that the leader makes between two expensive writes (enum write_cost).  Ordinary writes
- * that arrive meanwhile extend the pause, but the extension delays no request by more than a
- * second.  Initialise this struct with zeros. */
+/* The pause that the leader makes between two writes that are expensive to apply (enum write_cost).
+ * Ordinary writes that arrive meanwhile extend the pause, but only until the next expensive write
+ * has waited for one second.  Initialise this struct with zeros. */
 struct cost_pause {
-    uint64_t ended_us;    /* When the last expensive write ended, and the pause began. */
-    uint64_t base_us;     /* The length of the pause if no ordinary writes arrive. */
-    uint64_t longest_us;  /* The length to which ordinary writes can extend the pause. */
-    uint64_t ordinary_us; /* When ordinary writes were last proposed. The caller sets this field. */
+    uint64_t ended_us;   /* When the last expensive write ended, and the pause began. */
+    uint64_t base_us;    /* The length of the pause if no ordinary writes arrive. */
+    uint64_t longest_us; /* The length to which ordinary writes can extend the pause. */
+    /* When the leader last proposed ordinary writes, which are those that are not expensive.  The
+     * caller sets this field. */
+    uint64_t ordinary_us;
 };
 
-/* Begins the pause that must follow each expensive write.  Call this when the write has been
- * applied and answered. */
+/* An expensive write is one that takes long to apply.  After each one, the leader pauses before it
+ * proposes the next.  Call this to begin that pause, when the write has been applied and
+ * answered. */
 void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t committed_us,
                       uint64_t now_us);
 /* Returns true if the next expensive write may be proposed now. `submitted_us` is the time at which

@@ -45,8 +45,8 @@
 #include <holdfast/statemachine_charges.h>
 
 enum {
-    /* Only a batch below this size waits for more writes.  Up to this size, a larger batch takes
-     * hardly any longer to commit. */
+    /* The leader delays a batch to gather more writes only while the batch is at most this large.
+     * Below this size, adding writes hardly lengthens the commit. */
     SMALL_BATCH_BYTES = 128 * 1024,
     /* The estimated processor time to decide whether one waiting write can be admitted, in units of
      * about 50 ns.  The decision may have to read from the state. */
@@ -75,8 +75,9 @@ struct writes {
     /* There is one element for each class of expensive writes (enum write_cost). */
     struct {
         struct fair_queue queue;
-        /* Limits the bytes in `queue`.  Expensive writes leave the queue slowly, so without their
-         * own limit they could use up the limit that all writes share. */
+        /* Limits the total size of the writes in `queue`.  Expensive writes leave the queue slowly.
+         * Without a separate limit, they could use up the node's limit on the size of all pending
+         * writes. */
         struct budget budget;
         raft_index index; /* The log index of the last write that was proposed from `queue`. */
         uint64_t proposed_us;
@@ -85,8 +86,8 @@ struct writes {
     /* The writes that this node has proposed, in this term or an earlier one, sorted by index. */
     struct op_list proposed;
     struct op_list forwarded; /* The writes that were sent to a leader, and are not answered yet. */
-    /* If the leader has changed, the writes in `forwarded` that went to a previous leader are given
-     * up at this time.  Their outcome is then unknown. */
+    /* After a change of leader, this node waits until this time for the previous leader to answer
+     * the writes in `forwarded`.  The unanswered writes then fail with an unknown outcome. */
     uint64_t give_up_ms;
     /* No write is forwarded before this time.  It is set when the leader replies that it is
      * shutting down. */
@@ -131,8 +132,9 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
     node->writes_bytes -= op->write.command->size;
     release_charge(node, op);
     /* If this write was sent again after a change of leader (`resent`), the old leader may have
-     * applied the first copy.  Only the state machine can tell, by looking up the idempotency key.
-     * If the write ended before that lookup, its outcome is unknown. */
+     * applied the first copy.  Only the state machine can tell, by looking up the write's
+     * idempotency key.  If the second copy has failed before that lookup, report the outcome as
+     * unknown. */
     if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
         op->write.result = NULL;
         err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
@@ -199,7 +201,7 @@ static void enqueue(struct node *node, struct op *op)
     }
 }
 
-/* Checks a write on the leader, and queues it for a batch if a majority has disk space for it.
+/* Checks a write on the leader, and queues it to be proposed if a majority has disk space for it.
  * Every write passes through here before it is proposed, even if it arrived while another node was
  * the leader.  If other writes are already waiting for space, a new write waits behind them, unless
  * it needs no space (a delete, for example). */
@@ -258,8 +260,8 @@ static bool is_keepalive(const struct op *op)
     return command_has_type(blob_slice(op->write.command), COMMAND_KEEP_LEASE);
 }
 
-/* Queues the write for the next call of writes_run.  A follower then forwards the write, and a
- * leader checks it again. */
+/* Queues the write for the next call of writes_run.  If this node is then a follower, it forwards
+ * the write to the leader.  If it is the leader, it decides anew whether to admit the write. */
 static void defer(struct node *node, struct op *op)
 {
     struct op_list *queue = &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
@@ -356,8 +358,9 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         /* Put the batch back at the front of its queue, for a later iteration. */
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
-        /* The free space for the log has shrunk since these writes were admitted.  If the first
-         * write would no longer be admitted, it must wait for space again. */
+        /* If the batch did not fit, the log's free space has shrunk since these writes were
+         * checked.  If even the first write now fails the check for space, make that write wait for
+         * space again. */
         if (!fits && !charge_limit_admits(node, TAILQ_FIRST(from), 0))
             wait_for_space(node, op_list_pop(from), 0, ERR_NO_SPACE);
         return;
@@ -435,9 +438,10 @@ static bool expensive_is_due(const struct node *node, enum write_cost cost)
     const struct op *next = fair_queue_peek(&w->expensive[cost].queue);
     if (next == NULL)
         return false;
-    /* Wait until all earlier expensive writes, of any cost class, are applied.  Each expensive
-     * write is followed by a pause that depends on how long it took.  An unfinished earlier write
-     * would add to the time measured for this write, and so lengthen its pause. */
+    /* After each expensive write, the leader pauses for a time that depends on how long the write
+     * took.  If an earlier expensive write were still being applied, its time would be measured as
+     * part of the next one, and lengthen that pause.  So wait until all earlier expensive writes,
+     * of any cost class, are applied. */
     for (int i = 0; i < NOT_EXPENSIVE; i++)
         if (statemachine_applied(node->sm) < w->expensive[i].index)
             return false;
@@ -529,13 +533,14 @@ static void run_as_leader(struct node *node)
     } else {
         propose_limits(node);
     }
-    /* Group commit: while the log is busy, new writes gather, and the next batch takes them all.
-     * They also wait while the state's write buffer is full. */
+    /* Group commit: while a write to the log is in progress, propose nothing.  Clients' writes then
+     * accumulate, and go into the next batch together.  Also propose nothing while the state's
+     * write buffer is full. */
     if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
         return;
-    /* Propose nothing while a slow entry, such as a large delete, is not applied yet. Later entries
-     * would have to wait for it anyway. They would also raise the commit index, and so make
-     * linearizable reads wait too. */
+    /* Propose nothing until the last slow entry, such as a large delete, has been applied.  Later
+     * entries could not be applied before it anyway.  Committing them would also raise the commit
+     * index, so linearizable reads would have to wait for the slow entry too. */
     if (statemachine_applied(node->sm) < node->writes->expensive[EXPENSIVE_READS].index)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS))
@@ -603,8 +608,9 @@ static void complete_applied(struct node *node, struct op *op, const struct comm
     }
     if (result->err == ERR_OVERLOADED)
         op->write.cost = result->cost;
-    /* The log entry had no effect, because it needed more processor time or more disk space than it
-     * was allowed.  Propose the write again with a larger allowance. */
+    /* The write's log entry had no effect, because applying it needed more processor time
+     * (ERR_OVERLOADED) or more disk space (`needed_bytes`) than the leader had allowed for it.
+     * Arrange for the write to be proposed again with a larger allowance. */
     if (result->err == ERR_OVERLOADED || result->needed_bytes > 0) {
         if (result->term != node->term)
             retry(node, op);
@@ -649,8 +655,9 @@ void writes_applied(struct node *node, const struct record *record,
 {
     struct writes *w = node->writes;
     resolve_proposed(node, record->index, record->term, result);
-    /* The pause after an expensive write is computed only now, after the write was answered. So it
-     * also accounts for the time that formatting a large response took. */
+    /* After an expensive write, the leader pauses before it proposes the next one (write_cost.h).
+     * Compute that pause only now that the write has been answered, so that the time for formatting
+     * a large response counts as part of the write's cost. */
     for (int i = 0; i < NOT_EXPENSIVE; i++)
         if (w->expensive[i].index == record->index)
             cost_pause_begin(&w->expensive[i].pause, w->expensive[i].proposed_us,
@@ -714,12 +721,13 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     done(node, op, err, outcome);
 }
 
-/* Returns true if a queued write must be dropped after a change of leader.  That is so if the write
- * was meant for an earlier term only, or if a follower has forwarded it with an idempotency key.
+/* Returns true if a queued write must be dropped after a change of leader.  There are two cases:
+ *   - The write was meant only for an earlier term.
+ *   - A follower has forwarded the write to this node, and the write has an idempotency key.
  *
  * In the second case, the follower sends the write again to the new leader.  Once the client has
- * the answer, it may let the cluster forget the idempotency key.  If the copy that is queued here
- * entered the log after that, the write would be applied twice. */
+ * the answer, the client may let the cluster forget the idempotency key.  If the copy in this
+ * node's queue entered the log after that, the write would be applied twice. */
 static bool is_outdated(const struct node *node, const struct op *op)
 {
     return (op->write.only_term != 0 && op->write.only_term != node->term) ||

@@ -25,8 +25,8 @@ static inline void internal_op_done(struct op *op)
 }
 
 void writes_start(struct node *node);
-/* Takes an authorized write. The request fails at once with ERR_OVERLOADED if the pending writes
- * have reached their limit in number or in bytes. */
+/* Submits a write whose permissions have already been checked.  The request fails at once with
+ * ERR_OVERLOADED if the number or the total size of the pending writes has reached its limit. */
 void writes_submit(struct node *node, struct op *op);
 /* Submits a write that the leader makes on its own behalf, such as the expiry of a lease, and takes
  * ownership of `command`. The write needs no permissions, and fails unless it is proposed in the
@@ -43,9 +43,9 @@ struct op *writes_take_keepalive(struct node *node);
 /* Returns the time at which the leader must stop waiting for more writes and propose its batch.
  * Returns UINT64_MAX if the leader is not waiting. */
 uint64_t writes_deadline(const struct node *node);
-/* Returns true if no write is waiting to be checked or to join the leader's next batch.  Expensive
- * writes that have passed the check, keepalives, and writes that wait for disk space do not
- * count. */
+/* Returns true if no write is waiting for the leader to admit it, and none is waiting to join the
+ * leader's next batch.  Three kinds of waiting requests are ignored: keepalives, writes that wait
+ * for disk space, and admitted writes that are expensive to apply. */
 bool writes_none_await_proposal(const struct node *node);
 /* Fails the writes whose deadline has passed at `now_ms`. UINT64_MAX fails all writes. */
 void writes_expire(struct node *node, uint64_t now_ms);
@@ -63,12 +63,13 @@ void writes_on_snapshot(struct node *node, raft_index index);
 /* Call when node->durable has advanced. Records for the statistics how long the proposed writes
  * took to reach this node's disk. */
 void writes_logged(struct node *node);
-/* Call when the leader has changed. Unanswered writes with an idempotency key are sent again to the
- * new leader. Other writes that went to the old leader soon end with an unknown outcome. */
+/* Call when the leader has changed.  Unanswered writes with an idempotency key are sent again to
+ * the new leader.  Writes without such a key that were forwarded to the old leader wait a moment
+ * longer for its answer, and then end with an unknown outcome. */
 void writes_new_leader(struct node *node);
 
-/* Call if the forwarded write with the id `request` has certainly not been sent to the node `to`.
- * The write is then retried. */
+/* Call this when it is certain that a write to be forwarded to the node `to` was never sent.
+ * `request` is the write's id.  The write is then retried. */
 void writes_on_unsent(struct node *node, raft_id to, uint64_t request);
 void writes_on_reply(struct node *node, raft_id from, const struct frame *frame);
 

@@ -1,12 +1,14 @@
-/* defragmenter.c - replaces the log's file and the state's file by copies without free pages, while
- * the node keeps serving. A defragmentation has these steps:
+/* defragmenter.c - replaces the log file and the state file by copies without free pages, while the
+ * node keeps serving.  A defragmentation has these steps:
  *
- *   1. The state deletes its compacted versions, and is flushed to its file.  The log then drops
- *      all entries that this file covers.  So neither copy will contain a compacted value.
- *   2. The log is copied.  It goes first because its copy is small, and replacing the old file
- *      frees disk space for the next step.
- *   3. The state is copied, and the copy is installed like a snapshot from the leader.  The copy
- *      has the same rows as the old file, so the state machine keeps its write buffer. */
+ *   1. The state machine deletes the key versions that compaction has discarded, and flushes its
+ *      changes to the state file.  The log then drops all entries that the state file includes.
+ *      So neither copy will contain a discarded value.
+ *   2. The log file is copied.  It goes first because its copy is small, and replacing the old
+ *      log file frees disk space for the next step.
+ *   3. The state file is copied, and the copy is installed like a snapshot from the leader.  The
+ *      copy has the same rows as the old file, so the state machine can keep its buffer of
+ *      unflushed changes. */
 #include "defragmenter.h"
 
 #include "../op_list.h"
@@ -41,9 +43,10 @@ enum {
     /* A defragmentation fails if the state cannot be flushed for this long because the disk is
      * full. */
     STALL_MS = 30 * 1000,
-    /* Writes to the log are blocked while it is copied, so the state is first flushed and the log
-     * shortened.  If more than FEW_ENTRIES new entries arrive during those two steps, they are
-     * repeated, for at most ROUNDS_MAX rounds in all. */
+    /* Writes to the log are blocked while the log is copied, so it should be short by then.  A
+     * defragmentation therefore first flushes the state, and drops the log entries that the flush
+     * covers.  If more than FEW_ENTRIES new entries arrive meanwhile, it repeats those two steps,
+     * for at most ROUNDS_MAX rounds in all. */
     FEW_ENTRIES = 1000,
     ROUNDS_MAX = 3,
 };
@@ -52,8 +55,8 @@ static const char INSTALL_ROW[] = "install";
 
 enum phase {
     IDLE,
-    /* Waits until the old versions of keys that compaction has dropped are deleted, and the state
-     * is flushed to its file. */
+    /* Waits until the key versions that compaction has made obsolete are deleted, and the state is
+     * flushed to its file. */
     FLUSHING,
     /* Waits until the log has dropped the entries that the flushed state covers. */
     DROPPING,
@@ -77,14 +80,14 @@ struct defrag {
     /* Before the files are copied, the state must be flushed up to this log index, and the log must
      * drop its entries up to this index. */
     raft_index index;
-    /* The state is not copied until the old key versions that were compacted up to this revision
-     * have been deleted from it. */
+    /* The revision up to which the history was compacted when the defragmentation began.  The state
+     * is not copied until the old key versions from that compaction have been deleted. */
     uint64_t compacted;
     unsigned round;
     uint64_t begun_ms, dropping_ms, copying_ms;
     /* `writes` counts the node's state flushes and log compactions, and `progress_ms` is when that
-     * count last changed.  They reveal a defragmentation that is stuck before it can copy the
-     * files. */
+     * count last changed.  A defragmentation waits for those writes before it copies the files, and
+     * uses these fields to detect that the writes have stalled. */
     uint64_t writes, progress_ms;
     struct snapshot_job job;
 };
@@ -265,9 +268,9 @@ void defrag_saved(struct node *node, const struct log_job *job)
 
 /* ---- work per loop iteration */
 
-/* Ends the defragmentation if the node is stopping, has begun to fetch a snapshot, or cannot flush
- * for lack of space. Returns true if it did so. Call only in the phases in which no copy is being
- * made or installed. */
+/* Ends the defragmentation and returns true if the node is stopping, has begun to fetch a snapshot,
+ * or lacks the disk space to flush its state.  Do not call this while the defragmented copy of a
+ * file is being written or installed. */
 static bool gives_up(struct node *node, uint64_t now_ms)
 {
     struct defrag *defrag = node->defrag;

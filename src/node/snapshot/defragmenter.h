@@ -12,8 +12,9 @@
 
 void defrag_start(struct node *node);
 void defrag_fini(struct node *node); /* Fails all pending requests with ERR_SHUTTING_DOWN. */
-/* Takes an OP_DEFRAG.  If a defragmentation or a snapshot fetch is already running, the request
- * waits for that to finish, and then starts a new defragmentation. */
+/* Accepts a request to defragment the state (OP_DEFRAG).  If a defragmentation or a snapshot fetch
+ * is already running, the request waits for that to finish, and then starts a new
+ * defragmentation. */
 void defrag_submit(struct node *node, struct op *op);
 void defrag_run(struct node *node);
 /* Call when the snapshot store has finished the SNAPSHOT_REWRITE job, which copies the state. */

@@ -63,8 +63,8 @@ enum {
      * timeouts. */
     RETRY_TIMEOUTS = 4,
     LOST_TIMEOUTS = 10, /* The fetch restarts after this many timeouts without progress. */
-    /* If the sender is no longer the leader, the fetch restarts after this many timeouts without
-     * progress. */
+    /* If the snapshot's sender is no longer the leader, the fetch restarts after this many election
+     * timeouts without progress. */
     LEFT_TIMEOUTS = 4,
     /* The node assumes that it no longer needs a snapshot if the leader has not told it to fetch
      * one for this many election timeouts. */
@@ -82,8 +82,9 @@ struct fetch {
         BEGINNING, /* The snapshot store checks how much of this snapshot it already has. */
         READING,
         VERIFYING,
-        /* The node writes to the log that the installation is pending, so that a crash leaves
-         * either the complete old state or the complete new one. */
+        /* The node first records in its log store that it is about to install the snapshot.  That
+         * record ensures that a crash leaves either the complete old state or the complete new
+         * one. */
         SAVING,
         INSTALLING, /* The state store replaces its file by the snapshot. */
     } phase;
@@ -100,10 +101,12 @@ struct fetch {
     /* After a failure, the length of the current backoff, and the time at which it ends. */
     uint64_t backoff_ms, next_ms;
     uint64_t begun_ms, logged_ms;
-    /* When the phase READING began, and how many bytes were already stored by then. */
+    /* When the fetch entered the phase READING, and how many bytes of the snapshot this node had
+     * already stored at that time. */
     uint64_t reading_ms, resumed_bytes;
-    /* The sender's history of terms, which gives the term of each part of its log.  This node uses
-     * the history to find out whether it has entries that the snapshot lacks. */
+    /* The sender's term history, as text: a list of the terms in its log, with the index at which
+     * each begins.  This node uses it to find out whether its own log has entries that the snapshot
+     * lacks. */
     char terms[TERM_TEXT_MAX];
     /* True if this node's state has data that the snapshot may lack. The installation then keeps
      * the old state in a separate folder. */
@@ -133,9 +136,9 @@ void fetch_start(struct node *node)
     node->fetch = memory_new(sizeof *node->fetch);
 }
 
-/* Returns the length of `n` election timeouts in milliseconds.  For one of the `n`, it uses the
- * commit timeout, which allows for a slow disk.  The sender needs that time, because its reads of
- * the snapshot queue behind its own writes. */
+/* Returns the length of `n` election timeouts in milliseconds, plus an allowance for a slow disk.
+ * The node that sends the snapshot needs that allowance, because its reads of the snapshot queue
+ * behind its own disk writes. */
 static uint64_t timeouts(const struct node *node, uint32_t n)
 {
     return (n - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
@@ -205,10 +208,11 @@ static raft_id choose_sender(const struct node *node)
                                  : node->leader;
 }
 
-/* Returns an index such that only a snapshot after that index helps this node.  Normally this is
- * the applied index.  A node that has lost its state needs a snapshot that covers all entries
- * before the start of its log.  A node that lacks the space to apply its log needs a snapshot that
- * replaces the whole log. */
+/* Returns the highest log index at which a snapshot would still be useless to this node.  The
+ * snapshot must end after that index:
+ *   - Normally it must be newer than the applied index.
+ *   - If the node has lost its state, it must cover all entries before the start of the log.
+ *   - If the node lacks the space to apply its log, it must replace the whole log. */
 static raft_index useless_up_to(const struct node *node)
 {
     if (node->modes.stateless)
@@ -229,7 +233,7 @@ static void send_open(struct node *node)
     const struct peer *peer = peers_find(node, fetch->from);
     frame.snapshot_open.damaged_checksum = peer != NULL ? peer->damaged_snapshot : 0;
     if (fetch->lacks_space)
-        /* Setting the lowest bit keeps the size from being 0, which would mean "no limit". */
+        /* A `max_size` of 0 would mean "no limit".  The `| 1` keeps the value from being 0. */
         frame.snapshot_open.max_size = space_last_sample(node)->state.space.snapshot_bytes | 1;
     peers_send(node, fetch->from, LANE_CONTROL, false, &frame);
 }
@@ -310,8 +314,9 @@ static void request_chunk(struct node *node, uint64_t offset, uint64_t size)
     peers_send(node, fetch->from, LANE_BULK, true, &frame);
 }
 
-/* Returns when to request a chunk again. On a slow link, a chunk waits behind the earlier chunks.
- * So it counts as lost only if no other chunk has arrived for a while either. */
+/* Returns the time at which the chunk in `slot` counts as lost, and is requested again.  On a slow
+ * link, a chunk may merely be queued behind earlier chunks.  So the timeout restarts whenever
+ * another chunk arrives. */
 static uint64_t retry_deadline(const struct node *node, const struct chunk_slot *slot)
 {
     return max_u64(slot->asked_ms, node->fetch->progress_ms) + timeouts(node, RETRY_TIMEOUTS);
@@ -334,9 +339,9 @@ static void request_chunks(struct node *node)
     }
 }
 
-/* Returns true if this node may delete its current state to make room for the snapshot.  That is
- * safe if the snapshot reaches beyond the end of this node's log.  Every entry that this node has
- * acknowledged is then covered by the state on the sender's disk. */
+/* Returns true if this node may delete its current state to make room for the snapshot that it is
+ * fetching.  That is safe if the snapshot's last index is beyond the end of this node's log.  The
+ * state on the sender's disk then includes every entry that this node has acknowledged. */
 static bool is_state_dispensable(const struct node *node)
 {
     return !node->modes.stateless && !node->fetch->sets_state_aside &&
@@ -351,15 +356,15 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         return;
     uint64_t now = node_now(node);
     if (frame->snapshot_open_reply.file == 0) {
-        /* The sender has no snapshot yet, and asks us to retry after `wait_ms`.  fetch_run repeats
-         * a request at the time `asked_ms + late`, so backdate `asked_ms` to make the retry due
-         * after the wait. */
+        /* The sender has no snapshot yet, and asks us to retry after `wait_ms`.  fetch_run resends
+         * the request once `late` milliseconds have passed since `asked_ms`.  So set `asked_ms`
+         * back far enough that the resend is due when the wait ends. */
         uint64_t late = timeouts(node, RETRY_TIMEOUTS);
         uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
         if (frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS)
             fetch->source_index++;
-        /* Start the progress timeout only after the sender's delay, so that the repeated request
-         * gets the full timeout. */
+        /* The sender has asked us to wait before we repeat the request.  Start the timeout for lack
+         * of progress only after that wait, so that the repeated request gets the full timeout. */
         fetch->progress_ms = now + wait;
         fetch->asked_ms = now - (late - wait);
         return;
@@ -422,9 +427,12 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
 /* ---- jobs that the snapshot store has finished */
 
 /* Offers the verified snapshot to the Raft core, and returns true if it is to be installed.
- * Returns false if this node has meanwhile caught up with the snapshot through the log.  Also
- * returns false if a copy of the old state must be kept (set_aside.h), but the fetch was begun
- * without preparing for that. */
+ *
+ * Returns false if this node has meanwhile caught up with the snapshot through the log.
+ *
+ * Also returns false if installing would destroy data.  This node's state may hold writes that the
+ * snapshot lacks, and must then be saved first (set_aside.h).  That is possible only if the fetch
+ * was started with `sets_state_aside`. */
 static bool core_accepts(struct node *node)
 {
     struct fetch *fetch = node->fetch;
@@ -577,8 +585,8 @@ void fetch_done(struct node *node, struct snapshot_job *job)
 
 /* ---- work per loop iteration */
 
-/* Requests one byte from time to time, to show the sender that this fetch is still alive. The
- * sender then keeps the log entries that follow the snapshot. */
+/* Requests one byte of the snapshot from time to time, to show the sender that this node is still
+ * using it.  The sender then keeps the log entries that follow the snapshot. */
 static void send_keepalive(struct node *node, uint64_t now)
 {
     if (now >= node->fetch->asked_ms + timeouts(node, RETRY_TIMEOUTS))
@@ -629,8 +637,8 @@ void fetch_run(struct node *node)
     }
     if ((fetch->phase != OPENING && fetch->phase != READING) || node->modes.stopping)
         return;
-    /* On a slow link, one chunk can take longer than the timeout. So any message from the sender
-     * that is partly received counts as progress. */
+    /* On a slow link, receiving one chunk can take longer than the fetch's timeout.  So it counts
+     * as progress if any message from the snapshot's sender is currently arriving. */
     if (fetch->phase == READING && peers_link_status(node, fetch->from).receiving) {
         fetch->progress_ms = now;
         send_keepalive(node, now);
@@ -729,7 +737,7 @@ raft_id fetch_sender(const struct node *node)
 
 void fetch_fini(struct node *node)
 {
-    /* If a job of the snapshot store was still pending, the store has already released the job's
-     * bytes, so do not free them here. */
+    /* Free only the buffered chunks.  If a job of the snapshot store was still pending, the store
+     * has already released that job's bytes. */
     clear_chunks(node->fetch);
 }

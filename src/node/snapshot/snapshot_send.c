@@ -44,7 +44,8 @@ enum {
     /* All running backups together may hold this many snapshots open.  At the limit, a new backup
      * shares an open snapshot if that snapshot is recent enough, or else waits for a free slot. */
     BACKUP_FILES_MAX = 8,
-    /* This many followers can fetch at a time. Further followers are asked to retry later. */
+    /* This many followers can fetch a snapshot at a time.  Further followers are asked to retry
+     * later. */
     FOLLOWERS_MAX = SNAPSHOT_FILES_MAX - BACKUP_FILES_MAX,
     /* The first FOLLOWERS_MAX elements of the array `receivers` are for followers, and the others
      * are for backups. */
@@ -53,7 +54,8 @@ enum {
      * the follower must repeat them. */
     FOLLOWER_CHUNKS_MAX = 16,
     CHUNKS_MAX = FOLLOWERS_MAX * FOLLOWER_CHUNKS_MAX + 2 * BACKUPS_MAX,
-    /* After a pause, a transfer may send this much time's worth of --snapshot-rate in one burst. */
+    /* The --snapshot-rate limit allows a burst after a pause.  The burst is at most as many bytes
+     * as that rate permits in this many microseconds. */
     BURST_US = 125 * 1000,
     /* A snapshot transfer treats its follower as gone if the follower has requested nothing for
      * this many election timeouts. */
@@ -64,8 +66,9 @@ enum {
     /* A backup whose client has read nothing for this long is ended, even if nothing else needs its
      * resources. */
     ABANDONED_MS = 60 * 60 * 1000,
-    /* After creating a snapshot for a follower, the node waits this many times as long as the
-     * creation took, before it creates another for the same follower. */
+    /* After creating a snapshot for a follower, the node pauses before it creates another one for
+     * the same follower.  The pause is the time that the creation took, multiplied by this
+     * factor. */
     CREATE_PAUSE = 3,
     /* The node checks for silent followers this many times in each period of IDLE_TIMEOUTS election
      * timeouts. */
@@ -74,31 +77,31 @@ enum {
 
 struct snapshot {
     enum { FILE_NONE, FILE_CREATING, FILE_READY, FILE_DROPPING } state;
-    /* True if the snapshot is corrupt, unreadable or too old for the current configuration. It is
-     * then not offered to further receivers. */
+    /* True if the snapshot is corrupt or unreadable, or if the cluster's membership configuration
+     * changed while the snapshot was being created.  The snapshot is then not offered to any
+     * further follower or backup. */
     bool damaged;
     uint64_t file, used_ms;
     raft_id follower; /* The follower for which the snapshot was created, or 0 for a backup. */
-    /* In the state FILE_CREATING, only info.index is set. The finished snapshot will have at least
-     * that index. */
+    /* While the snapshot is still being created (FILE_CREATING), only info.index is set.  The
+     * finished snapshot will have at least that index. */
     struct snapshot_info info;
-    /* The compaction revision up to which old versions of keys are known to be gone from the
-     * snapshot. */
+    /* A compaction deletes old versions of keys gradually.  The snapshot is known to contain none
+     * of the versions that a compaction at this revision deletes. */
     uint64_t swept;
     /* The encoded cluster configuration at info.index.  It is NULL if the state has not applied any
      * configuration entry from the log. */
     struct blob *configuration;
-    /* The encoded cluster configuration as of the entry info.index, or NULL if no configuration
-     * entry of the log has been applied to the state. */
+    /* The job with which the snapshot store creates this snapshot, and later drops it. */
     struct snapshot_job job;
     struct snapshot_space space;
 };
 
 /* A follower or a backup that is reading a snapshot, or waits for one. */
 struct receiver {
-    /* Identifies this transfer, or is 0 if the slot is free.  Numbers are never reused, so a chunk
-     * whose read finishes after the transfer has ended cannot go to the next receiver in this
-     * slot. */
+    /* Identifies this transfer, or is 0 if the slot is free.  The disk read of a chunk may finish
+     * after its transfer has ended.  Numbers are never reused, so that chunk cannot be sent to the
+     * next receiver in this slot by mistake. */
     uint64_t number;
     raft_id follower; /* The follower's id, or 0 if this receiver is a backup. */
     /* For a backup, its pending OP_BACKUP_OPEN or OP_BACKUP_READ request.  NULL if there is
@@ -107,13 +110,16 @@ struct receiver {
     /* The snapshot that this receiver reads.  It is NULL while a backup waits for a flush of the
      * state, or for a free slot in which to create its snapshot. */
     struct snapshot *snapshot;
-    bool opening; /* True until the receiver's snapshot is ready. */
+    bool opening; /* True while the receiver waits for its snapshot to be ready. */
     bool wait_logged;
-    /* The snapshot's last log index must be above this value for a follower, and at least this
-     * value for a backup. */
+    /* The log index that decides whether a snapshot is recent enough for this receiver.  A follower
+     * needs a snapshot that goes beyond this index.  A backup needs one that at least reaches
+     * it. */
     raft_index applied;
-    uint64_t compacted; /* For a backup, the compaction revision at the time of its request. */
-    uint64_t max_size;  /* The largest snapshot that the follower can store, or 0 for no limit. */
+    /* For a backup, the compaction revision at the time of the request.  The snapshot must not
+     * contain key versions that were compacted by then. */
+    uint64_t compacted;
+    uint64_t max_size; /* The largest snapshot that the follower can store, or 0 for no limit. */
     uint64_t request, last_contact_ms, begun_ms;
     /* True if the follower's log already reached the snapshot's index when the transfer began. Such
      * a follower fetches the snapshot to repair its state. */
@@ -125,7 +131,7 @@ struct receiver {
     uint64_t reached;
 };
 
-/* A request of a follower or a backup for one chunk of a snapshot. */
+/* One request for a chunk of a snapshot, made by a follower or for a backup. */
 struct chunk {
     enum { CHUNK_NONE, CHUNK_WAITING, CHUNK_READING } state;
     /* The slot of the follower or backup that has requested the chunk. */
@@ -142,8 +148,8 @@ struct snapshot_sender {
     struct receiver receivers[RECEIVERS_MAX];
     struct chunk chunks[CHUNKS_MAX];
     uint32_t n_backups;
-    /* The position in `chunks` at which read_chunks begins. It rotates, so that a rate limit slows
-     * all receivers equally. */
+    /* The index in `chunks` at which read_chunks begins.  It rotates, so that the same receiver is
+     * not always served first when the transfer rate is limited. */
     uint32_t first_chunk;
     /* The earliest time at which --snapshot-rate allows the next chunk for a follower.  After a
      * pause, this time may lag up to BURST_US behind the clock, which permits a short burst. */
@@ -251,8 +257,9 @@ static void end_backup(struct node *node, struct receiver *receiver, enum err er
     *receiver = (struct receiver){ 0 };
     node->sender->n_backups--;
     if (snapshot != NULL) {
-        /* The snapshot cannot be dropped while a read of one of its chunks is pending.  Reset
-         * `used_ms`, so that the next periodic check drops the snapshot in that case. */
+        /* drop_if_unused keeps the snapshot if a read of one of its chunks is still pending.
+         * Setting `used_ms` to 0 makes the snapshot look long idle, so that the next periodic check
+         * drops it. */
         snapshot->used_ms = 0;
         drop_if_unused(node, snapshot);
     }
@@ -297,9 +304,10 @@ static void open_snapshot(struct node *node, struct receiver *receiver)
     answer_backup(node, receiver);
 }
 
-/* Starts to create a snapshot for `follower`, or for a backup if `follower` is 0.  The state
- * machine's checks of the rows run only for a backup.  A follower runs those checks itself, but a
- * client that takes a backup might not. */
+/* Starts to create a snapshot for `follower`, or for a backup if `follower` is 0.
+ *
+ * Only for a backup does this node also let the state machine validate the rows.  A follower
+ * validates the rows that it receives, but a client that takes a backup might not. */
 static void create_snapshot(struct node *node, struct snapshot *snapshot, raft_id follower)
 {
     *snapshot = (struct snapshot){ .state = FILE_CREATING,
@@ -320,8 +328,12 @@ static bool fits(const struct receiver *receiver, uint64_t size)
 }
 
 /* Whether `receiver`, a follower or a backup, can use this snapshot, which may still be under
- * construction.  For a backup, the snapshot must be validated, and at least as recent as the backup
- * request.  For a follower, it must be ahead of the follower's state and fit on the follower's
+ * construction.
+ *
+ * A backup needs a snapshot whose rows are validated, and that is at least as recent as the backup
+ * request.
+ *
+ * A follower needs a snapshot that is ahead of the follower's state and fits on the follower's
  * disk.  This node's log must also still have the entries that follow the snapshot. */
 static bool is_usable_by(const struct node *node, const struct snapshot *snapshot,
                          const struct receiver *receiver)
@@ -337,18 +349,22 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
             snapshot->info.index > receiver->applied && fits(receiver, snapshot->info.space));
 }
 
-/* Returns the lowest log index that a snapshot for a follower must include.  That is the index of
- * the latest configuration or, while that is uncommitted, of the applied configuration.  An older
- * snapshot is useless, because the configuration to send with it is no longer known.  This case is
- * common, since a new member asks for a snapshot right after it was added. */
+/* Returns the lowest log index that a snapshot for a follower must include.  This is the index of
+ * the latest cluster configuration if that is committed, and otherwise the index of the applied
+ * configuration.
+ *
+ * A snapshot is sent together with the configuration at its index, and this node no longer knows
+ * older configurations.  The limit often matters, because a new member asks for a snapshot right
+ * after the configuration change that added it. */
 static raft_index configuration_index(const struct node *node)
 {
     raft_index latest = configs_last_index(node);
     return latest <= node->commit ? latest : node->configs->at[0].index;
 }
 
-/* Returns true if the state's file is recent enough that a snapshot of it would serve `receiver`, a
- * follower or a backup.  A snapshot lacks the changes that are still in the write buffer. */
+/* Returns true if the state's file is recent enough to be sent as a snapshot to `receiver`, which
+ * is a follower or a backup client.  The file lacks the changes that are still in the write
+ * buffer. */
 static bool is_flushed_for(const struct node *node, const struct receiver *receiver)
 {
     raft_index durable = statemachine_durable(node->sm);
@@ -431,8 +447,9 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         return false;
     }
     if (chosen == NULL) {
-        /* Unused snapshots are deleted in the background, so their slots become free only for a
-         * later attempt. */
+        /* No existing snapshot suits this receiver, so try to create one.  First delete the unused
+         * snapshots.  That happens in the background, so the slots that it frees help only a later
+         * call. */
         sender_drop_unused(node);
         const struct peer *peer = peers_find(node, receiver->follower);
         bool paused = peer != NULL && node_now(node) < peer->next_snapshot_ms;
@@ -484,10 +501,10 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
                                        .applied = frame->snapshot_open.applied,
                                        .max_size = frame->snapshot_open.max_size };
         if (choose_snapshot(node, receiver)) {
-            /* A follower may restart its fetch only because this node's disk is slow.  If the
-             * follower gets the same snapshot again, keep the number that identifies the transfer.
-             * The chunk reads that are already queued then stay valid.  New reads would only have
-             * to wait behind them. */
+            /* The follower may have restarted its fetch merely because this node's disk is slow.
+             * If the follower gets the same snapshot again, keep the transfer's number, so that the
+             * chunk reads that are already queued stay valid.  With a new number, the chunks would
+             * be read again, behind those queued reads. */
             if (receiver->snapshot == before.snapshot)
                 receiver->number = before.number;
             return;
@@ -690,9 +707,10 @@ static void on_read(struct node *node, struct chunk *chunk)
 
 /* ---- jobs that the snapshot store has finished */
 
-/* Saves in `snapshot` the cluster configuration as of the snapshot's index, because a follower
- * needs it to install the snapshot.  The state machine knows only the latest applied configuration,
- * so this returns false if an entry after the snapshot has changed the configuration. */
+/* Copies the cluster configuration from the state machine into `snapshot`, because a follower needs
+ * it to install the snapshot.  The configuration must be the one in effect at the snapshot's index,
+ * but the state machine keeps only its latest one.  So this function returns false if an entry
+ * after the snapshot has changed the configuration. */
 static bool take_configuration(struct node *node, struct snapshot *snapshot)
 {
     struct configuration configuration;
@@ -715,8 +733,9 @@ static void on_created(struct node *node, struct snapshot *snapshot)
     snapshot->used_ms = node_now(node);
     snapshot->damaged = err == OK && !take_configuration(node, snapshot);
     struct peer *peer = peers_find(node, snapshot->follower);
-    /* Pause before creating the next snapshot for this follower.  Then, even if the follower
-     * rejects every snapshot, creating them keeps the disk busy only a quarter of the time. */
+    /* Delay the next snapshot for this follower by three times as long as this snapshot took to
+     * create.  Even if the follower rejects every snapshot, creating them then keeps the disk busy
+     * only a quarter of the time. */
     if (peer != NULL && !snapshot->damaged)
         peer->next_snapshot_ms = node_now(node) + CREATE_PAUSE * took_ms;
     snapshot_space_on_created(node, &snapshot->space, &snapshot->job);
@@ -887,8 +906,8 @@ void sender_fini(struct node *node)
 {
     for (int i = 0; i < SNAPSHOT_FILES_MAX; i++) {
         blob_unref(node->sender->files[i].configuration);
-        /* No SNAPSHOT_DROP job is needed or possible, because the snapshot store is already
-         * closed. */
+        /* Normally a SNAPSHOT_DROP job asks the snapshot store to free the snapshot.  Here the
+         * store is already closed, so only clear the slot. */
         node->sender->files[i] = (struct snapshot){ 0 };
     }
     sender_refuse_waiting(node);

@@ -23,7 +23,8 @@ void sender_job_done(struct node *node, struct snapshot_job *job);
 /* These two handle a follower's request to open a snapshot, and its request for a chunk. */
 void sender_on_open(struct node *node, raft_id from, const struct frame *frame);
 void sender_on_read(struct node *node, raft_id from, const struct frame *frame);
-/* Takes an OP_BACKUP_OPEN, OP_BACKUP_READ or OP_BACKUP_CLOSE request. */
+/* Starts serving a client's request to open, read or close a backup (OP_BACKUP_OPEN, OP_BACKUP_READ
+ * or OP_BACKUP_CLOSE). */
 void sender_submit_backup(struct node *node, struct op *op);
 /* Ends each backup that has a pending request, and fails that request with ERR_SHUTTING_DOWN. */
 void sender_refuse_waiting(struct node *node);

@@ -1,5 +1,6 @@
-/* transfer_pace.h - limits the rate at which snapshots and backups are sent. Such transfers
- * compete with commits for the disk and the network, so they slow down when commits get slower. */
+/* transfer_pace.h - limits the rate at which snapshots and backups are sent.  These transfers
+ * compete with commits for the disk and the network, so the rate is lowered when commits get
+ * slower. */
 #ifndef NODE_SNAPSHOT_TRANSFER_PACE_H
 #define NODE_SNAPSHOT_TRANSFER_PACE_H
 
@@ -8,8 +9,9 @@
 
 enum {
     PACE_INTERVAL_US = 100 * 1000,
-    /* The limit is never lowered below this many bytes per second.  A slower transfer might not
-     * finish before the leader drops the log entries that come after the snapshot. */
+    /* The rate limit for snapshot transfers is never lowered below this many bytes per second.  A
+     * slower transfer might not finish before the leader drops the log entries that come after the
+     * snapshot. */
     PACE_RATE_MIN = 32 * 1024 * 1024,
 };
 
@@ -20,8 +22,9 @@ struct transfer_pace {
     /* The average duration of a commit while no snapshot is being transferred, or 0 if that is not
      * known yet. */
     uint64_t usual_us;
-    /* `since_us` is when the current interval of PACE_INTERVAL_US began.  `commits` and
-     * `commits_us` are the number and the total duration of all commits before that time. */
+    /* `since_us` is the start of the current measuring interval, which lasts PACE_INTERVAL_US.
+     * `commits` is the number of commits up to that start, and `commits_us` is their total
+     * duration. */
     uint64_t since_us, commits, commits_us;
     uint64_t bytes; /* How many bytes of snapshots were read in the current interval. */
 };

@@ -25,22 +25,24 @@
 /* All fields are zero on a node that is not the leader. */
 struct charge_limit {
     struct space_quorum quorum;
-    bool has_all_reports; /* True if every voter has reported, or is known to be down. */
-    /* In a cluster of two nodes and a witness, the smaller of the two nodes' free space.  Otherwise
-     * UINT64_MAX. */
+    /* True if every voter has reported its disk space, or is known to be down. */
+    bool has_all_reports;
+    /* In a cluster of two data nodes and a witness, the free space of whichever data node has less.
+     * In other clusters, UINT64_MAX. */
     uint64_t copies_free_bytes;
-    /* The time at which the three fields above must be recomputed.  A new report from a member
-     * resets it to 0. */
+    /* The time at which `quorum`, `has_all_reports` and `copies_free_bytes` must be recomputed.  It
+     * is reset to 0 when a member sends a new report of its disk space. */
     uint64_t valid_until_ms;
-    /* The value of space_sample.changes when the members' space reports were last combined into
-     * `quorum`.  If the counter differs now, this node's own report has changed, and `quorum` must
-     * be recomputed. */
+    /* The value that the counter `space_sample.changes` had when `quorum` was last computed from
+     * the members' space reports.  If the counter has moved on, this node's own report has changed,
+     * so `quorum` must be recomputed. */
     uint32_t own_changes;
 
     struct compaction_need need;
 
     bool has_waiter; /* True if a write was made to wait for space in this loop iteration. */
-    /* The free space that the waiting write needs, if it waits for a compaction; otherwise 0. */
+    /* If a write is waiting for a compaction to free disk space, the number of free bytes that the
+     * write needs.  Otherwise 0. */
     uint64_t waiter_bytes;
 };
 
@@ -178,8 +180,9 @@ enum space_outcome charge_limit_request_space(struct node *node, const struct op
 
 struct blob *charge_limit_next_command(const struct node *node)
 {
-    /* A new leader waits until it has applied an entry of its own term.  Before that, an unapplied
-     * entry in the log may contain a newer charge limit than the state has. */
+    /* The charge limit caps the disk space that writes may use, and the leader changes it through
+     * the log.  A new leader's log may hold a change that is not applied yet.  So the leader
+     * proposes no new limit until it has applied an entry of its own term. */
     if (statemachine_applied_term(node->sm) != node->term)
         return NULL;
     struct leader_facts leader = leader_facts(node);
@@ -196,7 +199,8 @@ uint64_t charge_limit_lacking_bytes(const struct node *node)
     uint64_t needed = max_u64(limit->need.free_bytes, limit->waiter_bytes);
     uint64_t lacking = excess(needed, limit->quorum.with_leader.free_bytes);
     /* Ask for a compaction only once every voter has reported its free space.  A compaction cannot
-     * be undone, and a missing report may show that a majority has enough space. */
+     * be undone, and a report that is still to come may show that a majority has enough space after
+     * all. */
     if (lacking == 0 || !limit->quorum.is_known || !limit->has_all_reports)
         return 0;
     struct leader_facts leader = leader_facts(node);
@@ -217,8 +221,9 @@ void charge_limit_on_report(struct node *node, raft_id from, const struct frame 
 {
     node->charge_limit->valid_until_ms = 0;
     if (from == node->leader) {
-        /* The leader's report asks this node to allocate disk space.  Files never shrink, so cap
-         * the amount at what a real write could need, in case the leader is faulty. */
+        /* The leader's report tells this node how much disk space to preallocate.  Cap that amount
+         * at what a real write could need.  Files never shrink, so an absurd amount from a faulty
+         * leader would waste the space for good. */
         uint64_t plausible = space_budget_largest_charge(stored_bytes(node));
         space_want(node, min_u64(frame->report.space.wanted_bytes, plausible));
     }

@@ -1,5 +1,6 @@
-/* snapshot_space.c - tracks how much disk space an outgoing snapshot occupies.  space_decide.c
- * decides what to do about that space, and this file carries out the decision. */
+/* snapshot_space.c - tracks how much disk space an outgoing snapshot occupies.  A snapshot that is
+ * read directly from the state's file keeps LMDB from reusing freed pages.  When space_decide.c
+ * finds that too costly, this file has the snapshot moved to a temporary file. */
 #include "snapshot_space.h"
 
 #include "space.h"
@@ -56,8 +57,9 @@ void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
 void snapshot_space_run(struct node *node, struct snapshot_space *space)
 {
     struct snapshot_facts facts = snapshot_facts(node, space);
-    /* Track the size of the state file that the snapshot reads.  Stop once that file has been
-     * replaced, because the samples then describe the new file. */
+    /* Track the size of the state file that the snapshot reads.  A defragmentation or an installed
+     * snapshot may replace that file.  Stop tracking then, because the space measurements describe
+     * the new file. */
     if (!facts.is_file_replaced) {
         uint64_t allocated_bytes = space_last_sample(node)->state.space.allocated_bytes;
         space->file_bytes = max_u64(space->file_bytes, allocated_bytes);

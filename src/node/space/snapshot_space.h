@@ -1,9 +1,11 @@
-/* snapshot_space.h - keeps an outgoing snapshot or backup from taking the space that writes need.
+/* snapshot_space.h - keeps an outgoing snapshot or backup from taking the disk space that writes
+ * need.
  *
  * A snapshot is normally streamed from an open LMDB read transaction, which needs no disk space at
- * first.  But the transaction pins each page that a later flush frees, so the state's file grows.
- * When that gets expensive, the snapshot is *spooled*: written to a temporary file, so that the
- * transaction can end.  If neither way leaves space for writes, the transfer is aborted. */
+ * first.  But while the transaction is open, LMDB cannot reuse the pages that later writes free, so
+ * the state's file grows.  When that growth gets too costly, the snapshot is written to a temporary
+ * file ("spooled"), so that the transaction can end.  If neither streaming nor spooling leaves
+ * enough space for writes, the transfer is aborted. */
 #ifndef NODE_SPACE_SNAPSHOT_SPACE_H
 #define NODE_SPACE_SNAPSHOT_SPACE_H
 
@@ -12,12 +14,13 @@
 
 #include <holdfast/snapshot_store.h>
 
-/* The sender keeps one of these for each outgoing snapshot. */
+/* Tracks the disk space that one outgoing snapshot occupies on the sending node. */
 struct snapshot_space {
     enum snapshot_hold held;
     uint64_t size;
-    /* The number of times that the state's file had been replaced, as of the request for this
-     * snapshot.  A different count later shows that the snapshot reads an old file. */
+    /* How often the state's file had been replaced (by an installed snapshot or a defragmentation)
+     * when this outgoing snapshot was requested.  If the count is higher later, this snapshot is
+     * reading a file that is no longer the current state. */
     uint64_t replacements;
     uint64_t file_bytes; /* The size of the state file that the snapshot reads. */
     /* The bytes of free pages that LMDB could not reuse because of open read transactions, measured
@@ -28,12 +31,14 @@ struct snapshot_space {
 
 /* Call before submitting the SNAPSHOT_COPY job that creates the snapshot. */
 struct snapshot_space snapshot_space_begin(const struct node *node);
-/* Call when `copy`, the SNAPSHOT_COPY job that creates the snapshot, has succeeded. */
+/* Call when `copy`, the SNAPSHOT_COPY job that creates the snapshot, has succeeded.  Records the
+ * snapshot's size, and whether the snapshot keeps an LMDB read transaction open. */
 void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
                                const struct snapshot_job *copy);
-/* Moves the snapshot from its read transaction to a temporary file, if keeping the transaction open
- * has become too expensive.  The SNAPSHOT_SPOOL job that does this gets the same `user` as the
- * SNAPSHOT_COPY job. */
+/* An outgoing snapshot is normally read from an open LMDB read transaction, which keeps freed pages
+ * from being reused.  If that has come to cost too much disk space, this function submits a
+ * SNAPSHOT_SPOOL job, which moves the snapshot to a temporary file.  That job gets the same `user`
+ * as the SNAPSHOT_COPY job that created the snapshot. */
 void snapshot_space_run(struct node *node, struct snapshot_space *space);
 /* Call when the SNAPSHOT_SPOOL job has finished, whether it succeeded or not. */
 void snapshot_space_on_spooled(struct snapshot_space *space);

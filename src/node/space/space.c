@@ -28,15 +28,17 @@ enum {
     /* If a flush has waited this long for disk space, the node counts as unable to apply
      * entries. */
     BLOCKED_FLUSH_MS = 1000,
-    /* A node that has no space to apply entries often recovers by itself, so it asks for a snapshot
-     * only after this time. */
+    /* If a node has no disk space to apply entries, it waits this long before it asks another node
+     * for a snapshot.  The node often recovers by itself in that time. */
     STALL_BEFORE_SNAPSHOT_MS = 3000,
 };
 
 /* The node's record of the disk space that it has asked one store to allocate. */
 struct allocator {
     struct store_demand demand;
-    uint64_t wanted_ms; /* When a waiting write last asked for `demand.wanted_bytes`. */
+    /* The last time at which a write that waits for space asked for `demand.wanted_bytes` to be
+     * allocated. */
+    uint64_t wanted_ms;
     /* True if the last measurement of disk space led to a request that the store allocate more. */
     bool is_allocating;
 };
@@ -48,14 +50,16 @@ struct space {
 
     struct allocator log_allocator;
     struct log_budget log_budget;
-    /* The bytes reserved for new log entries since the last measurement. */
+    /* The bytes reserved for new log entries since the node last measured its disk space. */
     uint64_t appended_bytes;
 
     struct allocator state_allocator;
     struct state_budget state_budget;
-    /* The total disk space that the state machine had charged to writes by the last measurement. */
+    /* The state machine keeps a running estimate of the disk space that all writes have used
+     * (`charged`).  This is its value when the free space was last measured. */
     uint64_t measured_charged;
-    uint64_t measured_flushes; /* The number of flushes at the last measurement. */
+    /* The value of `node->stats.flushes` when disk space was last measured. */
+    uint64_t measured_flushes;
 
     /* The time at which the node ran out of space for committed entries, or 0 if it has enough
      * space. */
@@ -108,7 +112,7 @@ static void sample_state(struct node *node)
     sample->is_tight = budget.is_tight;
     if (!facts.file.blocked)
         space->unblocked_ms = sample->at_ms;
-    if (node->modes.installing) /* A snapshot is about to replace the file, so it need not grow. */
+    if (node->modes.installing) /* Do not grow the file if a snapshot will replace it. */
         return;
     allocator->is_allocating = budget.allocate_bytes > 0;
     if (allocator->is_allocating)
@@ -137,9 +141,11 @@ const struct space_sample *space_sample_now(struct node *node)
     }
     sample_log(node);
     sample_state(node);
-    /* A node that cannot apply entries reports no free space, so that the leader does not count it
-     * towards a majority with space.  It reports no room in its log either, unless the other voters
-     * need this node to commit a delete (`logs_only`). */
+    /* If this node has no space to apply entries, it reports no free space.  The leader then does
+     * not count on this node when it checks whether a majority has space for a write.
+     *
+     * The node also reports that its log is full, unless `logs_only` is set.  That flag means that
+     * the other voters have no majority without this node, and could not even commit a delete. */
     if (node_is_out_of_space(node)) {
         sample->report.free_bytes = 0;
         if (!node->modes.logs_only)
@@ -153,9 +159,9 @@ const struct space_sample *space_sample_now(struct node *node)
     return sample;
 }
 
-/* Measures the space again, unless the file system has just refused an allocation.  After a
- * refusal, the free space that the file system reports cannot be trusted.  Only the next allocation
- * can show that blocks are available, so measuring would not help. */
+/* Measures the disk space again, unless the file system has just refused an allocation for the
+ * state's file.  Measuring would not help then, because the free space that the file system reports
+ * has proved to be wrong.  Only a successful allocation can show that space is available again. */
 void space_refresh(struct node *node)
 {
     if (!node->space->sample.state.space.was_refused)
@@ -236,9 +242,10 @@ bool space_is_stalled(const struct node *node)
     return node->space->stalled_since_ms != 0;
 }
 
-/* A node that has no space to apply entries asks for a snapshot after a while.  The exception is
- * when another process (`pinned_by`) holds an LMDB read transaction that keeps free pages from
- * being reused.  The space returns when that transaction ends, so no snapshot is needed. */
+/* Returns true if this node has lacked the disk space to apply entries for so long that it should
+ * ask for a snapshot.  Returns false while another process (`pinned_by`) holds an LMDB read
+ * transaction that keeps free pages from being reused, because the space returns when that
+ * transaction ends. */
 bool space_needs_snapshot(const struct node *node)
 {
     const struct space *space = node->space;
@@ -274,9 +281,9 @@ bool space_take_for_log(struct node *node, uint64_t bytes)
     return true;
 }
 
-/* Only uncommitted entries with commands need free space here.  A leader's no-op entry and
- * configuration entries are small, and the cluster cannot work without them.  So they use pages
- * that the log keeps in reserve. */
+/* Only uncommitted entries that hold commands are checked against the log's free space.  A leader's
+ * no-op entry and configuration entries are exempt, because they are small and the cluster cannot
+ * work without them.  They use pages that the log keeps in reserve. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n)
 {
@@ -286,10 +293,13 @@ bool space_accepts_entries(struct node *node, const struct record *records,
             size += bytes[i].size;
     if (size == 0)
         return true;
-    /* A node that has no space to apply entries will need a snapshot.  To make room for the
-     * snapshot it may have to delete its state, which is allowed only if the snapshot is newer than
-     * its whole log.  So the node refuses new entries and lets its log fall behind.  The exception
-     * is `logs_only`, which means that the other voters cannot commit without this node. */
+    /* A node that has no space to apply entries will need a snapshot, and may have to delete its
+     * state to make room for it.  Deleting the state is allowed only if the snapshot is newer than
+     * the node's whole log.  So the node refuses new entries, which lets the leader's snapshot get
+     * ahead of this log.
+     *
+     * The node keeps accepting entries if `logs_only` is set, because the other voters then cannot
+     * commit without it. */
     if (space_is_stalled(node) && !node->modes.logs_only)
         return false;
     return space_take_for_log(node, size);

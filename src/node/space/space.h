@@ -1,18 +1,19 @@
 /* space.h - manages this node's disk space.  docs/internals/SPACE.md explains the scheme with a
  * worked example.  The code in this directory works in three steps:
  *
- *   measure   space_measure.c                  measures the log, the state and the disk
- *   budget    space_budget.c, space_quorum.c   computes free space, per node and per majority
- *   decide    space_decide.c                   admits, waits, hands over, compacts or refuses
+ *   1. space_measure.c measures the log, the state and the disk.
+ *   2. space_budget.c computes this node's free space, and space_quorum.c that of a majority.
+ *   3. space_decide.c decides what to do: accept a write, make it wait or refuse it, compact
+ *      the history, or hand over the leadership.
  *
- * The last two steps are pure functions.  These files act on the results:
+ * Steps 2 and 3 are pure functions.  These files act on the results:
  *
  *   space.c            on every node: allocates blocks, and limits what is logged and applied
  *   space_alarm.c      on every node: informs the operator
  *   charge_limit.c     on the leader: admits writes, and records a write limit in the Raft log
  *   snapshot_space.c   on a node that sends a snapshot: keeps the transfer from filling the disk
  *
- * The *charge* of a write is the most that it can add to the state's file, in bytes. */
+ * In these files, the *charge* of a write is the most bytes that it can add to the state's file. */
 #ifndef NODE_SPACE_SPACE_H
 #define NODE_SPACE_SPACE_H
 
@@ -24,12 +25,13 @@
 #include <holdfast/node.h>
 #include <holdfast/slice.h>
 
-/* Call at startup, and again after a snapshot has replaced the state. */
+/* Initializes the tracking of disk space, and takes a measurement.  Call this at startup, and again
+ * after a snapshot has replaced the state. */
 void space_start(struct node *node);
 void space_run(struct node *node);
 uint64_t space_deadline(const struct node *node);
-/* Call for each applied entry.  Raises the space alarm if the entry's write was refused because of
- * the quota. */
+/* Call after the stores' finished jobs have been processed.  Measures the disk space again if an
+ * allocation, a flush or the deletion of log entries may have changed it. */
 void space_on_storage(struct node *node);
 /* Call this for each applied entry.  If the entry was refused because the quota is used up, the
  * function raises an alarm. */
@@ -38,8 +40,8 @@ void space_on_applied(struct node *node, const struct command_result *result);
 /* Returns the latest measurement of disk space, which is at most about a second old.  The pointer
  * stays valid, and each later measurement overwrites the contents. */
 const struct space_sample *space_last_sample(const struct node *node);
-/* Measures the disk space now, starts allocating more blocks if that is due, and returns the new
- * measurement. */
+/* Measures the disk space now, and returns the new measurement.  Also starts to preallocate disk
+ * blocks for the log or the state file if they need more. */
 const struct space_sample *space_sample_now(struct node *node);
 /* Measures the space again before a status request is answered.  The last measurement may be
  * outdated, because some file systems free the space of a removed file only after a delay. */
@@ -47,19 +49,20 @@ void space_refresh(struct node *node);
 /* Fills in the members of *out that concern space and the quota. */
 void space_status(const struct node *node, struct node_status *out);
 
-/* Makes this node allocate disk blocks for a write that is waiting for space.  `charge` is the most
- * bytes that the write may add to the state.  The request expires unless the caller repeats it
- * every second. */
+/* Asks this node to allocate disk blocks for a write that is waiting for space.  `charge` is an
+ * upper bound on the bytes that the write adds to the state.  The caller must repeat this call
+ * every second while it still needs the space. */
 void space_want(struct node *node, uint64_t charge);
-/* Raises the alarm `no_space` for a few seconds.  Call when this node, as the leader, refuses a
- * write for lack of space. */
+/* Call when this node, as the leader, refuses a write for lack of disk space.  Raises the alarm
+ * `no_space`, which then stays on for a few seconds. */
 void space_note_refusal(struct node *node);
 
 /* ---- the state */
 
-/* Returns the work budget `work`, lowered if necessary so that the changes that the state machine
- * makes with it are certain to fit on the disk.  `entry_bytes` is the size of the log entry to be
- * applied, or 0 if the work is to delete compacted history. */
+/* Returns how much of the processor time budget `work` the state machine may use.  The more work it
+ * does, the more changes it makes, so the budget is lowered until those changes are certain to fit
+ * on the disk.  `entry_bytes` is the size of the log entry to be applied, or 0 if the work is to
+ * delete compacted history. */
 uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry_bytes);
 /* Returns true if the write buffer should be flushed now in order to free disk space. */
 bool space_wants_flush(const struct node *node);

@@ -32,9 +32,10 @@ enum {
 
 /* ---- the alarm for the disk */
 
-/* An open read transaction keeps free pages from being reused ("pins" them).  Returns the pid of a
- * process that pins more space than the log or the state has left, or 0 if there is no such
- * process. */
+/* Returns the pid of a process whose open read transaction is causing a shortage of space, or 0 if
+ * there is none.  A read transaction "pins" freed pages, so LMDB cannot reuse them.  A process
+ * counts as the cause if it pins more bytes of the log or of the state than that store still has
+ * free. */
 static long pinning_process(const struct space_sample *sample)
 {
     if (sample->log.space.pinned_bytes > sample->report.entry_bytes)
@@ -82,9 +83,11 @@ static bool is_near_quota(const struct state_account *account)
     return account->quota > 0 && account->data_bytes > warn_above;
 }
 
-/* A write that would exceed the quota is refused, so the data size rarely reaches the quota
- * exactly.  Instead, the quota counts as used up once a write has been refused, until the data
- * shrinks or the quota changes. */
+/* Updates whether the quota counts as used up, given the `result` of an applied command.
+ *
+ * The data size alone cannot tell: it rarely reaches the quota exactly, because a write that would
+ * exceed the quota is refused.  So the quota counts as used up from the time that it refuses a
+ * write until the data shrinks or the quota changes. */
 void space_alarm_on_applied(struct space_alarm *alarm, const struct node *node,
                             const struct command_result *result)
 {
@@ -120,8 +123,8 @@ void space_alarm_on_new_state(struct space_alarm *alarm)
 
 static bool is_disk_low(const struct space_sample *sample, const struct state_account *account)
 {
-    /* The disk counts as low if less than a fifth of the total is free, where the total is the keys
-     * plus the free space.  That is the same as free space below a quarter of `keys_bytes`. */
+    /* The disk counts as low if the free space is less than a fifth of `keys_bytes` plus the free
+     * space.  In other words, the free space is less than a quarter of `keys_bytes`. */
     uint64_t keys_bytes = account->data_bytes + account->durable.prepaid;
     uint64_t warn_below = max_u64(keys_bytes / (LOW_DIVISOR - 1), DISK_RESERVE_BYTES);
     /* The node never allocates the disk's last LOG_LEAVES_DISK_BYTES.  If less than that is free,

@@ -1,6 +1,7 @@
-/* space_alarm.h - informs the operator about disk space and the quota, through the alarm
- * `no_space`, earlier warnings, and the figures in /status.  Only space.c calls these functions.
- * It passes its latest measurement as `sample`. */
+/* space_alarm.h - informs the operator about disk space and the quota.  It provides warnings when
+ * space gets low, the alarm `no_space`, and the figures in /status.
+ *
+ * Only space.c calls these functions.  It passes its latest measurement as `sample`. */
 #ifndef NODE_SPACE_SPACE_ALARM_H
 #define NODE_SPACE_SPACE_ALARM_H
 
@@ -23,24 +24,26 @@ struct space_alarm {
     uint64_t low_ms;
     uint64_t next_disk_warning_ms, next_quota_warning_ms;
 
-    /* The quota that last refused a write, and the size of the data at that time.  `refused_quota`
-     * is 0 while the quota does not count as used up. */
+    /* When the quota last caused a write to be refused, these were the quota and the size of the
+     * data.  `refused_quota` is reset to 0 once the data shrinks or the quota changes. */
     uint64_t refused_quota, refused_data_bytes;
-    bool quotas_differ; /* True after the warning that this node's --quota is not the leader's. */
+    /* True if this node has logged a warning that its --quota differs from the leader's, and the
+     * two still differ. */
+    bool quotas_differ;
 };
 
 /* Raises or clears the `no_space` alarm according to a new measurement of the free space, and logs
  * any change. */
 void space_alarm_on_sample(struct space_alarm *alarm, const struct node *node,
                            const struct space_sample *sample);
-/* Raises the alarm because the leader has refused a write for lack of space. */
+/* Raises the `no_space` alarm.  Call when the leader has refused a write for lack of space. */
 void space_alarm_on_refusal(struct space_alarm *alarm, const struct node *node,
                             const struct space_sample *sample);
 /* Records whether the quota is used up, judging by the `result` of an applied log entry. */
 void space_alarm_on_applied(struct space_alarm *alarm, const struct node *node,
                             const struct command_result *result);
-/* Call when a snapshot has replaced the state.  Forgets that a write was refused because the quota
- * was used up. */
+/* Call when a snapshot has replaced the state.  If the quota was recorded as used up because a
+ * write was refused, clears that record. */
 void space_alarm_on_new_state(struct space_alarm *alarm);
 /* Logs the warnings that are due.  Call once a second. */
 void space_alarm_tick(struct space_alarm *alarm, const struct node *node,

@@ -1,6 +1,6 @@
-/* space_budget.c - computes the figures for one node's disk space.  Nothing here reads a clock, a
- * disk or the node's state, so every result can be computed by hand, and a table-driven test checks
- * it. */
+/* space_budget.c - computes one node's disk space budget (see space_budget.h).  The functions are
+ * pure: they read no clock, no disk and no state of the node.  So their results can be worked out
+ * by hand, and are checked by a table-driven test. */
 #include "space_budget.h"
 
 #include <holdfast/arithmetic.h>
@@ -14,15 +14,15 @@
 
 enum {
     STEP_PAGES = 64,
-    /* A file is allocated at least this many pages beyond what it needs now, so that a write after
-     * a quiet period does not have to wait for an allocation. */
+    /* Disk space for a file is allocated at least this many pages beyond what the file needs now,
+     * so that a write after a quiet period does not have to wait for an allocation. */
     AHEAD_PAGES_MIN = 512,
-    /* A file is never allocated more than this many pages ahead of its need, because files never
+    /* At most this many pages are preallocated beyond what a file needs now, because files never
      * shrink. */
     AHEAD_PAGES_MAX = 16 * 1024,
-    /* Apart from AHEAD_PAGES_MIN, a file is allocated ahead by at most a sixteenth of the disk's
-     * free space.  The node's other file (log or state), or another node on the same disk, may need
-     * the rest. */
+    /* A file is allocated ahead of its need by at most AHEAD_PAGES_MIN plus a sixteenth of the
+     * disk's free space.  The rest is left because the log and the state share the disk, possibly
+     * with other nodes. */
     AHEAD_DISK_DIVISOR = 16,
 };
 
@@ -72,9 +72,9 @@ enum {
      * be able to store a vote or a membership change, and even dropping old entries needs free
      * pages. */
     LOG_RESERVE_PAGES = 256,
-    /* The log drops its old entries once less than an eighth of its capacity is free.  It starts
-     * that early because the state must be flushed first, and new entries keep arriving during the
-     * flush. */
+    /* The log drops its old entries once less than an eighth of its capacity is free.  It must
+     * start that early because entries can be dropped only after the state has been flushed, and
+     * new entries keep arriving during that flush. */
     LOG_SPARE_DIVISOR = 8,
 };
 
@@ -82,8 +82,8 @@ enum {
  * dropped. */
 static uint64_t unreclaimable_bytes(const struct log_facts *facts)
 {
-    /* An old read transaction is keeping freed pages from being reused.  Dropping entries would
-     * then gain nothing, so all used pages count as unreclaimable. */
+    /* If `pinned_bytes` is not 0, an old LMDB read transaction keeps freed pages from being reused.
+     * Dropping entries would then gain no space, so all used pages count as unreclaimable. */
     if (facts->file.pinned_bytes > 0)
         return facts->file.pinned_bytes + facts->used_bytes;
     /* Even an empty log needs a little space, for the term, the vote and LMDB's own pages. */
@@ -115,20 +115,22 @@ struct log_budget space_budget_log(const struct log_facts *facts)
 /* ---- the state */
 
 enum {
-    /* A flush may use half of the disk's 16 MiB reserve, so that a node that is slightly short of
-     * space can still apply committed entries.  The other half is left for the log. */
+    /* A flush of the state must leave this much of the disk free, for the log.  Normally the state
+     * must leave the whole reserve of 16 MiB.  A flush may use half of it, so that a node that is
+     * slightly short of space can still apply committed entries. */
     FLUSH_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* On a copy-on-write file system, a file system snapshot can make the store's allocated blocks
-     * useless, because overwriting them then needs new blocks.  So new data must also fit into the
-     * disk's free space, with this many bytes left over. */
+    /* On a copy-on-write file system, blocks that the store has preallocated are no guarantee of
+     * space: after a file system snapshot, overwriting them needs new blocks.  So new data must
+     * also fit into the disk's free space, with this many bytes left over. */
     COPY_ON_WRITE_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* A transaction that runs out of space halfway reports only the space that it has needed up to
-     * that point.  The node allocates this many times that amount, so that a large transaction
-     * needs few attempts. */
+    /* A transaction that runs out of space halfway reports only the space that it needed up to that
+     * point.  The node multiplies the reported amount by this factor before allocating, so that a
+     * large transaction needs few attempts. */
     WANTED_FACTOR = 2,
-    /* With fewer free pages than this, space counts as tight and is reclaimed at once.  At the
-     * usual pace of reclaiming, a burst of writes could use up the remaining pages first.  The
-     * value equals the most that a file is allocated ahead. */
+    /* If the state has fewer free pages than this, its space counts as tight, and compacted history
+     * and unused snapshots are removed at once.  If they were removed at the usual pace, a burst of
+     * writes could use up the remaining pages first.  The value is the most pages that are ever
+     * preallocated for a file. */
     TIGHT_PAGES = AHEAD_PAGES_MAX,
 };
 
@@ -148,8 +150,10 @@ struct state_budget space_budget_state(const struct state_facts *facts)
     uint64_t occupied = unusable + state_reserve(facts);
     uint64_t capacity_bytes = capacity(file, DISK_RESERVE_BYTES);
     uint64_t free_bytes = excess(capacity_bytes, occupied);
-    /* `charge_limit` caps the running total of bytes that writes may add to the file.  If
-     * `occupied` exceeds the file's allocated size, the limit is below the total so far. */
+    /* Each write is charged the bytes that it may add to the file, and `charge_limit` caps the
+     * running total of all charges.  The limit is the total at the last flush, plus the file's
+     * unoccupied space.  If `occupied` exceeds the file's allocated size, the limit is lower than
+     * that total. */
     uint64_t charge_limit = excess(facts->flushed.charged + file->allocated_bytes, occupied);
     if (file->copies_on_write) {
         uint64_t disk_bytes = min_u64(store_usable_disk_bytes(file), INT64_MAX);
@@ -185,20 +189,22 @@ bool space_reserves_fit(const struct state_stats *state, struct charges flushed,
 /* ---- the write buffer */
 
 enum {
-    /* While entries are applied, this many of the file's spare pages are kept unused as a margin.
-     * The state machine can stop only between operations, so it may change a few more rows than it
-     * was allowed to. */
+    /* Applying log entries must leave this many of the state file's spare pages unused.  The margin
+     * is needed because the state machine can stop only between operations, and so may change a few
+     * more rows than its budget allows. */
     ENTRY_LEAVES_PAGES = STATE_RESERVE_PAGES / 2,
-    /* Deleting compacted history leaves this many of the file's spare pages unused.  That is less
-     * than for entries, because the deletion frees space and must be able to continue when entries
-     * no longer fit. */
+    /* The state's file has STATE_RESERVE_PAGES spare pages.  Deleting compacted history must leave
+     * this many of them unused.  Applying entries must leave more, so that the deletion, which
+     * frees space, can continue when entries no longer fit. */
     SWEEP_LEAVES_PAGES = STATE_RESERVE_PAGES / 4,
-    /* At worst a flush copies every page in use, and splits each copy in two. */
+    /* The most pages that a flush can write for each page in use.  At worst, it copies the page and
+     * splits the copy in two. */
     PAGES_AFTER_SPLIT = 2,
 };
 
-/* Returns the most bytes of the state's file that flushing `part` can take.  The write buffer has
- * two parts: one takes new changes, while the other is being flushed. */
+/* Returns the most space in the state's file that flushing `part` can use up.  `part` describes one
+ * of the write buffer's two parts: the one that takes new changes, or the one that is being
+ * flushed. */
 static uint64_t largest_flush(const struct state_stats *state, const struct buffer_usage *part)
 {
     uint64_t copied_for_rows = pages(&state->space, STATE_ROW_REWRITE_PAGES * part->segments);
@@ -210,17 +216,18 @@ uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_b
                            const struct buffer_facts *buffer, uint64_t entry_bytes)
 {
     uint64_t buffered = largest_flush(state, &buffer->open) + largest_flush(state, &buffer->sealed);
-    /* The state machine accepts only `chargeable_bytes` more bytes of writes.  It refuses any of
-     * the entry's values beyond that, so those values need no space. */
+    /* The log entry being applied has `entry_bytes` bytes.  But the state machine refuses writes
+     * once they have added `chargeable_bytes` more bytes, so the entry's values need at most that
+     * much space. */
     uint64_t values = min_u64(entry_bytes, buffer->chargeable_bytes);
     uint64_t left_pages = entry_bytes > 0 ? ENTRY_LEAVES_PAGES : SWEEP_LEAVES_PAGES;
     uint64_t spare = excess(flushable_bytes, buffered + values + pages(&state->space, left_pages));
     return spare / pages(&state->space, STATE_ROW_REWRITE_PAGES);
 }
 
-/* A write stores at most the data in its command, plus a copy of the data that is already stored
- * (as a revert does).  The factor is generous because each key is stored in several tables, whose
- * pages may be half empty. */
+/* At worst, a write stores all the data in its command, plus a copy of all existing data (as a
+ * revert can).  Each of those bytes is assumed to take up to CHARGE_PER_BYTE_MAX bytes on disk,
+ * because each key is stored in several tables, whose pages may be half empty. */
 uint64_t space_budget_largest_charge(uint64_t stored_bytes)
 {
     enum { CHARGE_PER_BYTE_MAX = 16 };

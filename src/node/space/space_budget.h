@@ -1,16 +1,20 @@
 /* space_budget.h - pure functions that compute a node's disk space budget from the measurements of
  * space_measure.c.  docs/internals/SPACE.md has a worked example, and lists the safety margins.
  *
- * A node promises the cluster only disk blocks that its files already own, because another program
- * can take any other block at any time.  The state's file and the disk are divided like this:
+ * The *charge* of a write is the most that it can add to the state's file.  Each node promises the
+ * leader that it has space for writes up to a total charge of `charge_limit`.  The promise counts
+ * only disk blocks that the node's files already own, because another program can take any other
+ * block at any time.
+ *
+ * The state's file and the disk are divided like this:
  *
  *   |<--------------------- allocated to the file ---------------------->|<---- free disk ---->|
  *   | in use | pinned | reserve_bytes | charged, not flushed | unused    | growth | 16 MiB for |
  *   |<------- occupied_bytes -------->|<-- promised by charge_limit ---->|        | the log    |
  *                                     |<-------------- free_bytes --------------->|
  *
- * A *charge* is the most that a write can add to the state's file.  Pinned pages are free pages
- * that LMDB cannot reuse, because an old read transaction can still see them. */
+ * Pinned pages are free pages that LMDB cannot reuse, because an old read transaction can still see
+ * them. */
 #ifndef NODE_SPACE_SPACE_BUDGET_H
 #define NODE_SPACE_SPACE_BUDGET_H
 
@@ -28,8 +32,9 @@ enum {
     LOG_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 4,
 };
 
-/* Returns the *step*, the smallest amount of space that is worth acting on: 64 pages, usually
- * 256 KiB.  A node with less than one step of free space counts as full. */
+/* Returns the smallest amount of disk space that matters for the node's decisions: 64 pages,
+ * usually 256 KiB.  This amount is called a *step*.  A node with less than one step of free space
+ * counts as full. */
 uint64_t space_budget_step(const struct store_space *file);
 
 struct log_budget {
@@ -39,10 +44,12 @@ struct log_budget {
      * were dropped. */
     uint64_t entry_bytes;
     uint64_t free_bytes; /* How much more the log may use to keep old entries for followers. */
-    /* True if space is so short that the log should drop every entry that is already stored in the
-     * state. */
+    /* True if space is so short that the log should drop every entry whose changes are already
+     * flushed to the state's file. */
     bool is_short;
-    bool is_full; /* True if `entry_bytes` is so small that the log is useless. */
+    /* True if the log counts as full, because the largest entry that it could take (`entry_bytes`)
+     * is smaller than space_budget_step. */
+    bool is_full;
     /* The size to which the file should grow; 0 if it need not or cannot. */
     uint64_t allocate_bytes;
 };
@@ -53,33 +60,34 @@ struct state_budget {
     /* The free space that the file must keep allocated, so that every key can still be deleted when
      * the disk is full. */
     uint64_t reserve_bytes;
-    /* The sum of `reserve_bytes`, the pages in use, and the free pages that readers keep from being
-     * reused. */
+    /* The sum of three sizes: `reserve_bytes`, the pages in use, and the free pages that cannot be
+     * reused while LMDB read transactions are open. */
     uint64_t occupied_bytes;
     uint64_t capacity_bytes; /* The size that the state file could reach on this disk. */
-    /* The limit that this node promises to the leader.  A write's "charge" is the most bytes that
-     * it can add to the file.  The file has enough disk blocks as long as the total of all charges
-     * stays within this limit. */
+    /* The limit on writes that this node reports to the leader.  Each write is charged the most
+     * bytes that it can add to the state file.  The file has enough disk blocks as long as the sum
+     * of all charges so far stays within this limit. */
     uint64_t charge_limit;
-    /* How many bytes of new data the file could take if it grew to `capacity_bytes`.  Data that is
-     * not flushed yet has not been subtracted. */
+    /* How many bytes of new data the file could take if it grew to `capacity_bytes`.  This figure
+     * ignores the changes in the write buffer, which will use some of the space when they are
+     * flushed. */
     uint64_t free_bytes;
-    /* The most space that flushes of the state may use.  It includes `reserve_bytes`, and half of
-     * the last 16 MiB of the disk, which are otherwise left free.  It exceeds `free_bytes`, because
-     * this node must also apply committed writes for which only other members had promised
-     * space. */
+    /* The most space that flushes of the state may use.  This is more than `free_bytes`, because
+     * this node must apply every committed write, even one that was admitted because other members
+     * had space for it.  So flushes may also use `reserve_bytes`, and half of the 16 MiB that are
+     * normally left free on the disk. */
     uint64_t flushable_bytes;
-    bool is_tight; /* True if so little is free that space should be reclaimed at once. */
+    /* True if the state has so little free space that the node should reclaim space at once. */
+    bool is_tight;
     /* The size to which the file should grow.  0 if the file is large enough, or cannot grow. */
     uint64_t allocate_bytes;
 };
 
 struct state_budget space_budget_state(const struct state_facts *facts);
 
-/* Returns how many more rows may be changed in the write buffer, so that flushing the buffer is
- * still certain to need at most `flushable_bytes` (see struct state_budget).  `entry_bytes` is the
- * size of the log entry that changes the rows.  Pass 0 when deleting compacted history, which needs
- * no log entry. */
+/* Returns how many more rows may be changed in the write buffer before its flush could need more
+ * than `flushable_bytes` of disk space.  `entry_bytes` is the size of the log entry that changes
+ * the rows.  Pass 0 when deleting compacted history, which needs no log entry. */
 uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_bytes,
                            const struct buffer_facts *buffer, uint64_t entry_bytes);
 

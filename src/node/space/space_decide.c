@@ -1,15 +1,15 @@
 /* space_decide.c - decides what to do when disk space is short.  The main function is
  * space_decide_write.
  *
- * Safety does not depend on these decisions.  Each write has a *charge*, the most that it can add
- * to the state's file.  The state machine itself enforces the limit on the total charge when it
- * applies an entry (src/statemachine/charges.c).  The leader holds a write back only to avoid
+ * Safety does not depend on these decisions.  Each write has a *charge*, the most bytes that it can
+ * add to the state's file.  The state machine enforces a limit on the total charge when it applies
+ * an entry (src/statemachine/charges.c).  The leader delays a write for only two reasons: to avoid
  * logging an entry that would be refused, and to allow time for space to be freed.
  *
  * The state machine lets some small writes exceed the limit by a certain amount, the *overdraft*.
- * The leader need not track overdrafts.  It expects a charge of 0 for such a write, admits it, and
- * lets the state machine decide.  If the overdraft is used up, the write comes back here with its
- * real charge, and needs free space like any put. */
+ * The leader does not track how much of the overdraft is left.  It assumes a charge of 0 for such a
+ * write, and proposes it.  If the overdraft is used up, the state machine refuses the write.  The
+ * write then comes back here with its real charge, and needs free space like any put. */
 #include "space_decide.h"
 
 #include <holdfast/arithmetic.h>
@@ -18,14 +18,15 @@
 /* ---- writes */
 
 enum {
-    /* The alarm `no_space` is raised when less than one step (64 pages) is free.  As long as
-     * compacting old versions can free space, writes must leave this many steps free (the
-     * *headroom*).  So overwriting existing keys never raises the alarm. */
+    /* Free space is counted in steps of 64 pages, and the alarm `no_space` is raised when less than
+     * one step is free.  As long as compacting old versions can free space, writes must leave this
+     * many steps free (the *headroom*).  Compaction thus runs before the alarm is reached, so a
+     * workload that only overwrites existing keys never raises the alarm. */
     HEADROOM_STEPS = 2,
-    /* A leader that lacks space for a write may hand over to a member that has more.  That member
-     * must have this many steps (`step_bytes`) of free space beyond what the write needs.  Even
-     * equal disks differ a little at any moment, so without this margin the leadership would bounce
-     * between full members. */
+    /* A leader that lacks space for a write may hand the leadership to a member with more space.
+     * That member must have room for the write plus this many times `step_bytes`.  Even equal disks
+     * differ a little at any moment, so without this margin the leadership would bounce between
+     * full members. */
     SUCCESSOR_EXTRA_STEPS = 8,
     /* A write that lacks disk space waits at most this long for a compaction to free some.  The
      * limit ensures that the client of a full cluster gets a refusal instead of a timeout. */
@@ -42,9 +43,9 @@ static uint64_t successor_free_bytes(const struct leader_facts *leader, uint64_t
     return needed_bytes + SUCCESSOR_EXTRA_STEPS * leader->step_bytes;
 }
 
-/* Returns true if the write's entry fits into the log space that `space` reports, for one member or
- * for a majority.  A write that adds data must leave `step_bytes` of the log unused, so that a
- * delete still fits afterwards. */
+/* Returns true if the write's entry fits into the free log space in `space`.  The report may
+ * describe one member or a majority.  A write that adds data must leave `leader->step_bytes` of
+ * that space unused, so that a delete still fits afterwards. */
 static bool fits_log(const struct leader_facts *leader, const struct write_facts *write,
                      const struct space_report *space)
 {
@@ -63,9 +64,10 @@ static bool compaction_may_help(const struct leader_facts *leader, const struct 
     return may_wait && leader->can_compact && bytes <= free_at_best;
 }
 
-/* Returns the free space that a majority must have for the write.  This is the most that the write
- * can add (write->charge).  If compacting the history could free enough, some headroom is added, so
- * that the write does not raise the alarm for low disk space. */
+/* Returns the free space that a majority of the voters must have for the write.  Normally that is
+ * write->charge, the most bytes that the write can add.  If compacting the history could free more
+ * space, the result also includes some headroom, so that the write does not raise the alarm for low
+ * disk space. */
 static uint64_t needed_by(const struct leader_facts *leader, const struct write_facts *write)
 {
     if (write->charge == 0)
@@ -76,9 +78,12 @@ static uint64_t needed_by(const struct leader_facts *leader, const struct write_
     return leaves_headroom ? with_headroom : write->charge;
 }
 
-/* Returns true if the write fits within two space limits.  The first limit is recorded in the log,
- * and the state machine will enforce it.  The second comes from the latest reports of a majority,
- * and may be lower.  A new leader checks only the first limit until a majority has reported. */
+/* Returns true if the write fits within two limits on disk space.
+ *
+ * The first limit was replicated through the Raft log (`logged`), and the state machine will
+ * enforce it.  The second limit follows from the free space that a majority of the members have
+ * last reported (`quorum`), and may be lower.  A new leader checks only the first limit until a
+ * majority has reported. */
 static bool is_promised_space(const struct leader_facts *leader, const struct write_facts *write)
 {
     const struct space_quorum *quorum = &leader->quorum;
@@ -108,8 +113,8 @@ static bool successor_may_help(const struct leader_facts *leader, const struct w
         *free_bytes = 0;
         return true;
     }
-    /* If the write does not fit into the leader's own log, any successor with just enough space for
-     * the write is an improvement. */
+    /* If the write does not fit into the leader's own log, a successor needs only enough free space
+     * for this write.  Otherwise successor_free_bytes says how much it needs. */
     bool own_log_fits = fits_log(leader, write, &leader->own);
     *free_bytes = own_log_fits ? successor_free_bytes(leader, write->charge) : write->charge;
     return others->free_bytes >= *free_bytes && fits_log(leader, write, others);
@@ -135,16 +140,19 @@ struct write_decision space_decide_write(const struct leader_facts *leader,
         return (struct write_decision){ WRITE_REFUSE_TOO_LARGE, 0 };
     if (!logs_fit || write->is_revert)
         return (struct write_decision){ WRITE_REFUSE_FULL, 0 };
-    /* Ask for a compaction that frees enough space for the client's retry.  Count at most
-     * COMMAND_SIZE_MAX for the write, so that a huge write cannot make us discard more history than
-     * an ordinary one. */
+    /* Refuse the write, but ask for a compaction of old versions, so that the client's retry finds
+     * enough space.  The write's size (`charge`) is capped at COMMAND_SIZE_MAX here.  Otherwise a
+     * huge write could make us discard far more history than an ordinary write does. */
     uint64_t for_retry = max_u64(headroom(leader), min_u64(write->charge, COMMAND_SIZE_MAX));
     return (struct write_decision){ WRITE_REFUSE_FULL, for_retry };
 }
 
-/* The leader records in the log how much may still be written, and each change of that limit costs
- * a log entry.  So small changes are ignored.  A higher limit is logged only if a write is waiting
- * for space, or if it would more than double the remaining allowance. */
+/* Returns true if the leader should propose a log entry with new limits on space: the quota, and
+ * the charge limit, which caps how much more may be written to disk.
+ *
+ * To save log entries, small changes of the charge limit are ignored.  A higher charge limit is
+ * proposed only if a write is waiting for space, or if it would more than double the amount that
+ * may still be written. */
 bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 {
     const struct state_account *logged = &leader->logged;
@@ -168,22 +176,22 @@ struct compaction_need space_decide_need(const struct leader_facts *leader,
     const struct space_quorum *quorum = &leader->quorum;
     uint64_t data_bytes = leader->logged.data_bytes;
 
-    /* A write that was refused for lack of space justifies compacting the history only up to the
-     * revision at which it was refused.  Beyond that revision, compact only enough to free the
-     * small headroom that keeps the cluster from counting as full. */
+    /* A write that was refused for lack of space causes an early compaction, but only up to the
+     * revision at which the write was refused.  Once that revision is compacted, ask only for
+     * headroom(), the small amount of free space that keeps the cluster from counting as full. */
     if (compacted >= need.refused_revision)
         need.free_bytes = min_u64(need.free_bytes, headroom(leader));
 
-    /* Deleted values stay in the history, and free no space until it is compacted.  So if the
-     * cluster was full and clients have deleted enough data to end the space alarm, ask for a
-     * compaction that frees the space. */
+    /* Deleting a key frees no disk space until the history is compacted.  So if the cluster was
+     * full, and clients have since deleted at least headroom() bytes, request a compaction that
+     * frees that much space.  That is enough to end the space alarm. */
     if (data_bytes + headroom(leader) <= need.peak_data_bytes)
         need.free_bytes = max_u64(need.free_bytes, headroom(leader));
     bool is_full = quorum->with_leader.free_bytes < headroom(leader);
     need.peak_data_bytes = is_full ? max_u64(need.peak_data_bytes, data_bytes) : data_bytes;
 
-    /* The need for disk space is met once any majority of the voters has that much free, whether or
-     * not the majority includes this leader. */
+    /* `need.free_bytes` is the free disk space that a compaction should achieve.  Clear it once any
+     * majority of the voters has that much free, even a majority without this leader. */
     uint64_t free_bytes =
         max_u64(quorum->with_leader.free_bytes, quorum->without_leader.free_bytes);
     if (need.free_bytes <= free_bytes)
@@ -199,12 +207,13 @@ bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t nee
 /* ---- flushes and reports */
 
 enum {
-    /* Until a write is flushed, its worst-case size is counted against the free space.  Only the
-     * flush releases the excess.  So a node flushes once its unflushed writes count for more than
-     * an eighth of its free space. */
+    /* Until a write is flushed, its worst-case size is counted against the free space.  The flush
+     * corrects this to the real size, which is usually smaller.  So a node flushes once its
+     * unflushed writes count for more than an eighth of its free space. */
     UNFLUSHED_DIVISOR = 8,
-    /* Deleting old versions frees their space only at the next flush.  That flush is urgent once
-     * the history is as large as a quarter of the free space. */
+    /* When old versions of keys are deleted, their disk space is freed only by the next flush.
+     * That flush is urgent once the history (the changes since the last compaction) is as large as
+     * a quarter of the free space. */
     HISTORY_DIVISOR = 4,
 };
 
@@ -234,11 +243,13 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 /* ---- outgoing snapshots */
 
 enum {
-    /* An outgoing snapshot's read transaction keeps LMDB from reusing freed pages.  It may hold
-     * this many bytes of them even on a full disk, so that a backup needs no free space. */
+    /* While a snapshot or backup is being sent, its read transaction keeps LMDB from reusing freed
+     * pages.  Up to this many bytes of those pages are tolerated even on a full disk, so that a
+     * backup can run without free space. */
     PINNED_BYTES_ALLOWED = 1024 * 1024,
-    /* A snapshot's read transaction keeps LMDB from reusing freed pages.  Once those pages exceed
-     * 1/SPOOL_DIVISOR of the snapshot's size, it pays to move the snapshot to a temporary file. */
+    /* An outgoing snapshot's read transaction keeps LMDB from reusing freed pages.  Once those
+     * pages exceed 1/SPOOL_DIVISOR of the snapshot's size, it pays to copy the snapshot to a
+     * temporary file and end the transaction. */
     SPOOL_DIVISOR = 4,
 };
 
@@ -252,11 +263,14 @@ bool space_decide_spool(const struct snapshot_facts *facts)
     return facts->is_file_replaced || facts->is_node_stalled || pins_much || pins_more_than_is_free;
 }
 
-/* Returns true if sending a snapshot must be aborted.  That is the case if the snapshot occupies
- * more disk space than is left for writes, and we cannot afford to wait for the receiver.  A
- * temporary file or a replaced state file does not grow, so we can wait until space is nearly gone.
- * An open read transaction is more urgent, because it keeps more pages from being reused with every
- * flush. */
+/* Returns true if this node must stop sending a snapshot, to get back the disk space that the
+ * snapshot occupies.  That is the case if the snapshot occupies more space than is left for writes,
+ * and we cannot afford to wait for the receiver.
+ *
+ * How long we can wait depends on where the snapshot is read from.  A temporary file, or an old
+ * state file that has since been replaced, does not grow.  So we can wait until the disk is nearly
+ * full.  An open LMDB read transaction is more urgent, because with every flush it keeps more pages
+ * from being reused. */
 bool space_decide_abort_transfer(const struct snapshot_facts *facts)
 {
     bool file_must_go = facts->is_receiver_stalled || facts->is_tight;

@@ -1,10 +1,11 @@
-/* space_decide.h - pure functions that make the decisions about disk space, from the figures that
- * space_budget.h computes.  The callers carry the decisions out.  This is the third stage of space
- * management (docs/internals/SPACE.md).
+/* space_decide.h - pure functions that make the decisions about disk space.  Their inputs come from
+ * space_budget.h, and their callers carry out the decisions (docs/internals/SPACE.md, third stage).
  *
- * A *charge* is the most that a write can add to the state's file.  The members promise disk space
- * for all writes until the running total of the charges reaches the *charge limit*.  A *step* is 64
- * pages. */
+ * Terms used in this file:
+ *   charge         the most that one write can add to the state's file
+ *   charge limit   the members guarantee disk space for writes until the running total of
+ *                  all charges reaches this limit
+ *   step           64 pages, the smallest amount of space that is worth acting on */
 #ifndef NODE_SPACE_SPACE_DECIDE_H
 #define NODE_SPACE_SPACE_DECIDE_H
 
@@ -21,7 +22,8 @@
 struct leader_facts {
     struct space_quorum quorum;
     struct space_report own; /* The leader's report of its own space. */
-    /* The space used by writes, and its limits, as of the last applied entry. */
+    /* The disk space that all writes have used, and the limits on that space, as of the last
+     * applied log entry. */
     struct state_account logged;
     /* The leader's --quota option.  The quota that the log has recorded (logged.quota) may still
      * differ from it. */
@@ -37,9 +39,10 @@ struct leader_facts {
 struct write_facts {
     uint64_t command_bytes;
     /* The most bytes that the write is expected to add to the state's file.  It is 0 if the write
-     * may turn out to be a delete. */
+     * might do nothing but delete, such as a transaction with a branch that has only deletes. */
     uint64_t charge;
-    /* The sum of `charge` over the writes that are admitted but not yet applied. */
+    /* The most bytes that other writes are expected to add to the state's file: those that the
+     * leader has accepted, but not yet applied. */
     uint64_t pending_charge;
     uint64_t waited_us; /* The time since the write arrived, or was last proposed. */
     bool is_revert;
@@ -51,11 +54,12 @@ struct write_facts {
 /* What the leader does with a write, given the available disk space.  The verdicts are tested in
  * this order, and the first match applies. */
 enum write_verdict {
-    /* A majority has allocated space for the write, so the leader proposes it. */
+    /* A majority of the voters has allocated disk space for the write, so the leader proposes
+     * it. */
     WRITE_ADMIT,
-    /* A majority has enough free disk space, or has not reported its space yet.  The write waits
-     * until the members have preallocated the space and the leader has raised the limit on writes
-     * with a log entry. */
+    /* The write waits, but only for space to be preallocated: a majority has enough free disk
+     * space, or has not reported its space yet.  Once the members have preallocated the space, the
+     * leader appends a log entry that raises the limit on how many bytes may be written. */
     WRITE_WAIT_FOR_LIMIT,
     /* Only the leader lacks space, so it transfers the leadership while the write waits. */
     WRITE_HAND_OVER,
@@ -92,18 +96,20 @@ bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter);
 /* What the leader remembers about a lack of disk space.  A zeroed struct means that there is enough
  * space. */
 struct compaction_need {
-    /* How much free space a compaction should give a majority of the voters.  It is reset to 0 once
-     * a majority has that much. */
+    /* The free disk space that compacting the history should achieve on a majority of the voters.
+     * It is reset to 0 once a majority has that much. */
     uint64_t free_bytes;
     /* The state machine's revision when the leader last refused a write for lack of space. */
     uint64_t refused_revision;
-    /* The peak size of the live data since a majority of the members ran out of disk space.  While
-     * a majority has space, this is the current size. */
+    /* The peak size of the live data since a majority of the members ran out of disk space.  It
+     * shows whether clients have deleted data since then.  While a majority has space, this is
+     * simply the current size. */
     uint64_t peak_data_bytes;
 };
 
-/* Returns a copy of `need` that is updated for the current free space and data size in `leader`.
- * `compacted` is the revision up to which the history is compacted. */
+/* Recomputes how much disk space an early compaction of the history should free.  `need` is the
+ * previous result, and `leader` has the current free space and data size.  `compacted` is the
+ * revision up to which the history is already compacted. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted);
 
@@ -118,9 +124,12 @@ struct flush_facts {
     uint64_t free_bytes;
     /* An upper bound on the space that flushing the write buffer can take in the state's file. */
     uint64_t unflushed_charge;
-    uint64_t history_bytes;   /* The size of the changes since the last compaction. */
-    bool has_unflushed_sweep; /* True if the write buffer holds deletes of compacted versions. */
-    bool is_tight;            /* True if the state has less than 16,384 pages of free space. */
+    uint64_t history_bytes; /* The size of the changes since the last compaction. */
+    /* True if the write buffer holds deletes of old key versions that a compaction has dropped. */
+    bool has_unflushed_sweep;
+    /* True if the state has so little free space (under 16,384 pages) that space should be
+     * reclaimed at once. */
+    bool is_tight;
     bool is_log_short; /* True if the log is short of space and needs to drop its old entries. */
     /* True if the write buffer must not take more changes, because flushing it might then need more
      * space than the state's file has. */
@@ -130,9 +139,10 @@ struct flush_facts {
 /* Returns true if the write buffer should be flushed now because of disk space. */
 bool space_decide_flush(const struct flush_facts *facts);
 
-/* Returns true if this member's disk space has changed from `before` to `now` in a way that the
- * other members must learn at once.  Other changes wait for the regular status report, once a
- * second.  `is_tight` means that the state has little free space left. */
+/* Compares two reports of this member's disk space, `before` and `now`.  Returns true if the other
+ * members must learn of the difference at once.  Otherwise the difference can wait for the regular
+ * status report, which is sent once a second.  `is_tight` means that the state file has little free
+ * space left. */
 bool space_decide_report(const struct space_report *now, const struct space_report *before,
                          bool is_tight);
 
@@ -141,14 +151,17 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 /* How an outgoing snapshot occupies disk space. */
 enum snapshot_hold {
     HELD_COPY, /* The store made a complete copy when the snapshot was created. */
-    /* The snapshot is read from an open LMDB read transaction.  The transaction *pins* the pages
-     * that later flushes free: LMDB cannot reuse them. */
+    /* The snapshot is read from an open LMDB read transaction.  The transaction pins pages: while
+     * it is open, LMDB cannot reuse the pages that later writes free. */
     HELD_STREAMED,
     /* The snapshot is being written to a temporary file.  Until that is done, its LMDB transaction
      * still keeps freed pages from being reused. */
     HELD_SPOOLING,
-    HELD_SPOOLED, /* The snapshot is in a temporary file, and pins no pages. */
-    HELD_STUCK,   /* Writing the temporary file has failed, so the snapshot still pins pages. */
+    /* The snapshot is in a temporary file, and no longer keeps LMDB from reusing freed pages. */
+    HELD_SPOOLED,
+    /* Copying the snapshot to a temporary file has failed.  So the snapshot's LMDB transaction
+     * still keeps freed pages from being reused. */
+    HELD_STUCK,
 };
 
 struct snapshot_facts {
@@ -170,8 +183,9 @@ struct snapshot_facts {
     bool is_receiver_stalled; /* True if the follower or the backup client has stopped reading. */
 };
 
-/* Returns true if the snapshot should now be copied to a temporary file, so that its read
- * transaction can end and LMDB can reuse the freed pages. */
+/* A snapshot is sent from an LMDB read transaction, which keeps LMDB from reusing freed pages.
+ * Returns true if the snapshot should now be copied to a temporary file, so that the transaction
+ * can end. */
 bool space_decide_spool(const struct snapshot_facts *facts);
 
 /* Returns true if sending the snapshot must be aborted, because writes need the disk space that the

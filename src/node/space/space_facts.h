@@ -1,8 +1,8 @@
-/* space_facts.h - what a node measures about its disk space.  These structs are the whole input of
- * the budget (space_budget.h); space_measure.c fills them in.
+/* space_facts.h - the measurements that a node takes of its disk space.  space_measure.c fills in
+ * these structs, and space_budget.h computes the space budget from them alone.
  *
- * A *charge* is the most that a write can add to the state's file, in bytes.  The state machine
- * keeps a running total of the charges of all writes that it has ever applied. */
+ * The "charge" of a write is the most bytes that the write can add to the state's file.  The state
+ * machine keeps a running total of the charges of all writes that it has ever applied. */
 #ifndef NODE_SPACE_SPACE_FACTS_H
 #define NODE_SPACE_SPACE_FACTS_H
 
@@ -31,8 +31,8 @@ struct log_facts {
 struct state_facts {
     struct store_space file;
     uint64_t used_bytes; /* The size of the pages in use after the last finished flush. */
-    /* The state machine's totals of the disk space that writes need, as of the last finished
-     * flush. */
+    /* The state machine's running totals of the worst-case disk space of all writes, as of the last
+     * finished flush. */
     struct charges flushed;
     /* An upper bound on how much the file will grow for the writes applied since the last flush. */
     uint64_t unflushed_charge;

@@ -20,13 +20,15 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
                                .demand = demand };
 }
 
-/* Returns the `used_bytes` to assume for the state while a flush is in progress.  The writer thread
- * commits a flush before the state machine learns of it.  In between, the flushed writes would
- * count twice: as pages in the store, and as unflushed writes.  So keep using the size from before
- * the flush, `used_before`.
+/* Returns the `used_bytes` to assume for the state while a flush is in progress.
  *
- * On a copy-on-write file system, the store computes its allocated bytes from the pages in use.  If
- * the flush has freed pages, the allocated bytes have shrunk, so the result must shrink too. */
+ * The writer thread commits a flush before the state machine learns of it.  In between, the flushed
+ * writes would count twice: as pages in the store, and as unflushed writes.  So keep using the size
+ * from before the flush, `used_before`.
+ *
+ * The exception is a flush that has freed pages on a copy-on-write file system.  There the store
+ * derives its allocated size from the pages in use, so the allocated size has already shrunk.
+ * Return the new, smaller size in that case, so that the two figures agree. */
 static uint64_t used_bytes_during_flush(const struct state_stats *now, uint64_t used_before)
 {
     return now->space.copies_on_write ? min_u64(used_before, now->used_bytes) : used_before;

@@ -9,13 +9,14 @@
 #include <holdfast/log_store.h>
 #include <holdfast/state_store.h>
 
-/* Refreshes `stats` from the log store, and returns the facts that the log's budget needs. */
+/* Refreshes `stats` from the log store, and returns the inputs for computing the log's disk space
+ * budget. */
 struct log_facts space_measure_log(const struct node *node, struct log_stats *stats,
                                    struct store_demand demand);
 
 /* Refreshes `stats` from the state store, and returns the inputs for computing the state's disk
- * space budget.  On entry, `stats` must hold the previous measurement, because its `used_bytes` is
- * carried over while a flush is in progress. */
+ * space budget.  On entry, `stats` must hold the previous measurement.  While a flush is in
+ * progress, the previous `used_bytes` is kept, so that the flushed writes are not counted twice. */
 struct state_facts space_measure_state(const struct node *node, struct state_stats *stats,
                                        struct store_demand demand);
 
@@ -23,8 +24,8 @@ struct state_facts space_measure_state(const struct node *node, struct state_sta
  * it is cheap enough to call for every log entry. */
 struct buffer_facts space_measure_buffer(const struct node *node);
 
-/* Returns an upper bound on how many bytes the state file will grow when the writes that have been
- * applied so far are flushed. */
+/* Returns the most bytes by which the state's file can grow when all writes applied so far are
+ * flushed. */
 uint64_t space_measure_unflushed_charge(const struct node *node);
 
 #endif

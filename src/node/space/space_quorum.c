@@ -1,14 +1,14 @@
-/* space_quorum.c - computes how much disk space a majority of the voters has.  It ranks the space
- * that the followers have reported, just as Raft ranks their match indexes to find the commit
- * index. */
+/* space_quorum.c - computes how much disk space a majority of the voters has.  It sorts the amounts
+ * that the followers have reported, and takes the largest amount that a majority has.  Raft finds
+ * the commit index from the match indexes in the same way. */
 #include "space_quorum.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/limits.h>
 
-/* Returns the largest X such that at least `count` of the `n` values are >= X.  Returns 0 if there
- * are fewer than `count` values.  Returns UINT64_MAX if `count` is 0, which means that the leader
- * needs no follower for a majority. */
+/* Returns the `count`-th largest of the `n` values, or 0 if there are fewer than `count` values.
+ * `count` is the number of followers that the leader needs for a majority.  If it is 0, the result
+ * is UINT64_MAX. */
 static uint64_t reached_by(uint32_t count, const uint64_t *values, uint32_t n)
 {
     if (count == 0)
@@ -25,8 +25,9 @@ static uint64_t reached_by(uint32_t count, const uint64_t *values, uint32_t n)
     return best;
 }
 
-/* Returns a report in which each amount of space is the largest that at least `count` of the `n`
- * followers have. */
+/* Combines the space reports of `n` followers into one.  Each field of the result is the largest
+ * amount that at least `count` followers have.  For example, if three followers have 10, 20 and 30
+ * free bytes and `count` is 2, the result has 20. */
 static struct space_report space_of(uint32_t count, const struct space_report *followers,
                                     uint32_t n)
 {

@@ -13,9 +13,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The disk space that a majority of the voters has.  Each field of the two reports is computed
- * separately, from the majority that gives the best value for that field.  A voter that has not
- * reported counts as having no space.  `wanted_bytes` is 0 in both reports. */
+/* The disk space that a majority of the voters has.  For each field of struct space_report, the two
+ * results hold the highest value that all voters of some majority reach.  Different fields may come
+ * from different majorities.  A voter that has not reported counts as having no space.
+ * `wanted_bytes` is not computed, and is always 0. */
 struct space_quorum {
     bool is_known; /* True if a majority of the voters, counting the leader, has reported. */
     struct space_report with_leader; /* The space that a majority including the leader has. */

@@ -1,6 +1,6 @@
-/* space_sample.h - the result of a node's latest measurement of its disk space.  It holds the
- * statistics of the log store and the state store, and the values that space_budget.h derives from
- * them for other modules. */
+/* space_sample.h - the result of a node's latest measurement of its disk space.  The result holds
+ * the statistics of the log store and the state store, and the limits that space_budget.h computes
+ * from those statistics. */
 #ifndef NODE_SPACE_SPACE_SAMPLE_H
 #define NODE_SPACE_SPACE_SAMPLE_H
 
@@ -26,8 +26,8 @@ struct space_sample {
     uint64_t reserve_bytes;
     /* How many more bytes the log may use to keep old entries for followers. */
     uint64_t log_free_bytes;
-    /* The size of 64 pages.  Decisions about disk space ignore smaller amounts, so a node with less
-     * free space than this counts as full. */
+    /* The smallest amount of disk space that this node's decisions take into account: 64 pages, in
+     * bytes.  A node with less free space than this counts as full. */
     uint64_t step_bytes;
     /* True if the log is short of space.  It should then drop every entry whose changes are already
      * flushed to the state's file. */

@@ -176,8 +176,9 @@ static void send_whois(struct discoverer *discoverer, const char *contact)
     struct round *round = &discoverer->round;
     struct http_client_request request =
         question_request(discoverer->tls, 0, contact, slice_text(""));
-    /* We connect to an IP address from DNS, which the node's certificate probably does not name.
-     * So on_reply checks the certificate later, against the raft address in the answer. */
+    /* This request goes to an IP address from DNS, which the remote node's certificate probably
+     * does not name.  So accept any host name for now.  on_reply later checks the certificate
+     * against the raft address that the remote node gives in its answer. */
     request.any_host = true;
     request.response_max = WHOIS_MAX;
     request.connect_timeout_ms = REQUEST_TIMEOUT_MS;
@@ -269,8 +270,9 @@ static enum discovery_verdict run_rounds(struct discoverer *discoverer)
         }
         if (verdict != DISCOVERY_WAIT)
             return verdict;
-        /* Tell systemd that the node is ready, although it is still waiting for the other members.
-         * A script might not start those members until this node is ready. */
+        /* Tell systemd that this node is ready, although it is still waiting for the other members.
+         * A script that starts the nodes one after another might otherwise never start those
+         * members. */
         if (awaits_first_members(discoverer))
             systemd_ready();
         bool is_new_reason = log_reason(discoverer, why);
@@ -342,8 +344,8 @@ static void list_members_to_join(const struct discoverer *discoverer, struct add
         const struct whois_reply *reply = &discoverer->round.replies[i];
         if (reply->kind != WHOIS_MEMBER)
             continue;
-        /* With TLS, use the member's raft address, because its certificate may not name the IP
-         * address that DNS returned. */
+        /* With TLS, use the raft address that the member reported.  The member's certificate may
+         * not be valid for the IP address that DNS returned (`contact`). */
         const char *address = discoverer->tls != NULL ? reply->raft_addr : reply->contact;
         memcpy(join->at[join->n], address, sizeof join->at[0]);
         join->n++;

@@ -21,10 +21,13 @@
 
 struct process;
 
-/* Runs rounds of discovery until one of three things happens.  If the nodes agree to bootstrap,
- * fills in process->config.  If a cluster exists, sets process->must_join and
- * process->options.join.  If SIGTERM or SIGINT arrives, sets process->stopped_early.  On
- * failure, returns false with a message in `why` (WHY_MAX bytes). */
+/* Looks for the other nodes through DNS (--discover), repeating until one of three things happens:
+ *
+ *   - The nodes agree to bootstrap a new cluster.  The function fills in process->config.
+ *   - A cluster already exists.  It sets process->must_join and process->options.join.
+ *   - SIGTERM or SIGINT arrives.  It sets process->stopped_early.
+ *
+ * On failure, returns false with a message in `why` (WHY_MAX bytes). */
 bool server_discover(struct process *process, char *why);
 
 #endif

@@ -57,7 +57,8 @@ static bool resolver_open(struct dns_client *client, const char *server)
 static bool resolver_open(struct dns_client *client, const char *server)
 {
     (void)client;
-    /* A build with musl has already rejected --dns-server when it parsed the options. */
+    /* `server` is always empty here, because a build with musl rejects --dns-server when it parses
+     * the options. */
     return server[0] == '\0';
 }
 #define res_nsearch(resolver, ...) res_search(__VA_ARGS__)

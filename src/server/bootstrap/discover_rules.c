@@ -4,34 +4,47 @@
  * DNS may give different answers to different nodes, and the answers may change.  The rules below
  * ensure that no two working clusters are ever formed from overlapping sets of nodes.
  *
- * A node is in one of three states, and reports its state to any node that asks.  It is *waiting*
- * at first.  It is *ready* for a set of raft addresses once it has offered to bootstrap with
- * exactly those nodes.  It is a *member*, for good, once it has a data directory.
+ * A node is in one of three states, and reports its state to any node that asks:
  *
- *     1. A node becomes ready for a set S of N = --expect nodes, itself included, when two
- *        lookups in a row return the same N addresses, and none of those nodes is a member.  It
- *        also becomes ready, regardless of DNS, when a member reports that its cluster began with
- *        S and that this node has never started.
- *     2. Once a node is ready for S, it asks all other nodes of S for their states again.  It
- *        bootstraps with S if, in one round of questions, each of them is either ready for S or a
- *        member of a cluster that began with S.
- *     3. To switch to another set or to join a cluster, a node first stops being ready for S.  A
- *        node is *out* of S if it reports being neither ready for S nor a member of S's cluster.
- *        The node waits until so many nodes are out, itself included, that the rest are not a
- *        majority of S.
+ *   waiting      It has just started, or has withdrawn its offer.
+ *   ready for S  It has offered to bootstrap with exactly the set of raft addresses S.
+ *   member       It has a data directory.  This state is final.
  *
- * Why this is safe: a cluster's id is the hash of its initial set, nodes of different clusters
- * refuse each other, and each node creates only one directory.  So the cluster of a set works only
- * once a majority of the set has bootstrapped with it.
+ * The rules:
  *
- * Suppose that the sets S and T share the node X, and that both clusters work.  By rule 2, X was
- * ready for both, say for S first.  By rule 3, X then left S and heard that a group of nodes was
- * out of S.  That group overlaps every majority of S, so one of its nodes, Y, must have
- * bootstrapped with S later.  By rule 2, Y had to become ready for S and then ask X.  But X was no
- * longer ready for S, which is a contradiction.  If X returns to S, the same argument applies to T.
+ *   1. A node becomes ready for a set S of N = --expect nodes, itself included, when two DNS
+ *      lookups in a row return the same N addresses, and none of those nodes is a member.  It
+ *      also becomes ready, regardless of DNS, when a member reports that its cluster began with
+ *      S and that this node has never started.
+ *   2. Once a node is ready for S, it asks all other nodes of S for their states again.  It
+ *      bootstraps with S if, in one round of questions, each of them is either ready for S or a
+ *      member of a cluster that began with S.
+ *   3. To switch to another set or to join a cluster, a node first stops being ready for S.  It
+ *      then waits until so many nodes are *out* of S, itself included, that the rest are not a
+ *      majority of S.  A node is out of S if it reports being neither ready for S nor a member
+ *      of S's cluster.
  *
- * If a node of a set is gone for good, the others give up that set by rule 3 when DNS returns a new
- * set.  There are two limitations.  A restarted process forgets which set it was ready for.  And
+ * Why this is safe: a cluster's id is the hash of its initial set, and nodes with different cluster
+ * ids refuse each other.  Each node bootstraps only once.  So the cluster of a set S works only
+ * after a majority of S has bootstrapped with S.
+ *
+ * Now suppose that the sets S and T share the node X, and that both clusters work.  Then:
+ *
+ *   a. X was ready for both sets at some time (rule 2).  Say that it was ready for S first.
+ *   b. Before X became ready for T, it stopped being ready for S, and saw that the nodes not yet
+ *      out of S were fewer than a majority (rule 3).
+ *   c. S's cluster needs a majority.  So some node Y that X saw as out of S must have
+ *      bootstrapped with S afterwards.
+ *   d. To do so, Y had to become ready for S, and then find X ready for S (rule 2).  But X was
+ *      no longer ready for S, which is a contradiction.
+ *
+ * If X later becomes ready for S again, it must first leave T, and the same argument shows that T's
+ * cluster cannot work.
+ *
+ * If a node of a set is gone for good, the other nodes give up that set by rule 3 when DNS returns
+ * a new set.
+ *
+ * The guarantee has two limits.  A restarted process forgets which set it was ready for.  And
  * groups of nodes that never see a common node in DNS form separate clusters. */
 #include "discover_rules.h"
 
@@ -253,8 +266,9 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct whois_reply *reply = &round->replies[i];
-        /* An address that did not answer may belong to one of the nodes with which this node has
-         * offered to form a cluster (`ready` or `left`).  So keep asking that address. */
+        /* This node may have announced that it is ready to form a cluster with certain nodes, now
+         * (`ready`) or earlier (`left`).  An address that did not answer could belong to one of
+         * those nodes, so keep asking it. */
         bool silent = reply->kind == WHOIS_NONE && discovery->ready.n + discovery->left.n > 0;
         if (silent || has(&discovery->ready, reply->raft_addr) ||
             has(&discovery->left, reply->raft_addr))
@@ -277,9 +291,9 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
         if (want.n == 0 && ready->n == 0)
             snprintf(why, WHY_MAX, "%s", reason);
         if (want.n == 0)
-            /* This round found no complete set of initial members.  If this node has already
-             * announced a set in `ready`, the announcement stands.  It is withdrawn only in favour
-             * of another complete set, or of an existing cluster. */
+            /* This round of discovery found no complete set of initial members.  If this node has
+             * already announced a set (`ready`), keep announcing it.  The node withdraws that set
+             * only when it finds another complete set, or an existing cluster. */
             return DISCOVERY_WAIT;
     }
     if (ready->n > 0 && !joins && same(ready, &want))

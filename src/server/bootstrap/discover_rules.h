@@ -27,13 +27,13 @@ struct whois_reply {
     /* Only for WHOIS_WAITING: a random number that identifies the answering process.  It lets a
      * node recognize its own answer. */
     uint64_t nonce;
-    uint64_t cluster; /* Only for WHOIS_MEMBER: the id of the node's cluster. */
+    uint64_t cluster; /* Only for WHOIS_MEMBER: the id of the answering node's cluster. */
     /* Only for WHOIS_WAITING: the value of the answering node's --expect flag, or 0 if the flag was
      * not given. */
     uint32_t expect;
-    /* The raft addresses of a cluster's initial members.  With WHOIS_MEMBER, this is the list that
-     * the node's cluster began with.  With WHOIS_WAITING, it is the list that the node is ready to
-     * bootstrap with, if any. */
+    /* The raft addresses of a cluster's initial members.  With WHOIS_MEMBER, these are the members
+     * with which the answering node's cluster began.  With WHOIS_WAITING, they are the members with
+     * which the answering node is ready to form a new cluster, if there are any. */
     struct address_list set;
     /* Only for WHOIS_MEMBER: true if the asking node is one of the cluster's initial members, and
      * the cluster is still waiting for that node to start for the first time. */
@@ -43,8 +43,11 @@ struct whois_reply {
 enum { REPLIES_MAX = 2 * CONTACTS_MAX };
 
 /* The results of one round of discovery: the addresses that DNS returned (`seen`), and the `n`
- * replies to GET /raft/whois.  The caller must have sent all of the round's requests after the
- * previous round was decided, because the decision rules rely on that. */
+ * replies to GET /raft/whois.
+ *
+ * The caller must not send this round's requests until the previous round has been evaluated.  The
+ * rules in discover_rules.c are safe only if every reply is newer than this node's last
+ * decision. */
 struct round {
     struct contacts seen;
     uint32_t n;
@@ -65,15 +68,17 @@ struct discovery {
     /* The addresses that DNS returned in the previous round, if `has_previous` is set. */
     struct contacts before;
     bool has_previous;
-    /* The addresses at which the nodes in `ready` and `left` were last reached.  They are asked in
+    /* This node is ready, or was earlier ready, to form a cluster with the nodes in `ready` and
+     * `left`.  These are the addresses at which those nodes last answered.  They are queried in
      * each round, even if DNS no longer returns them. */
     struct contacts known;
 };
 
 enum discovery_verdict {
-    DISCOVERY_WAIT,      /* Run another round.  `why` says what is missing. */
-    DISCOVERY_BOOTSTRAP, /* Create a cluster with discovery->ready as its initial members. */
-    DISCOVERY_JOIN,      /* Join the existing cluster that some of the answering nodes belong to. */
+    DISCOVERY_WAIT, /* Run another round.  `why` says what is missing. */
+    /* Create a cluster whose initial members are the nodes in `discovery->ready`. */
+    DISCOVERY_BOOTSTRAP,
+    DISCOVERY_JOIN, /* Join the existing cluster that some of the answering nodes belong to. */
 };
 
 /* Decides from the results of `round` what this node does next, and updates `discovery`.  If the

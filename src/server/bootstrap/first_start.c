@@ -4,8 +4,8 @@
  * There are three cases:
  *
  *   - The data directory exists.  The identity is read from there.
- *   - There is no directory, and the node has --join or --discover.  This file only notes that, and
- *     the identity comes from the other nodes later (join.c, discover.c).
+ *   - There is no data directory, and the node has --join or --discover.  The identity stays
+ *     unknown for now, and comes from the other nodes later (join.c, discover.c).
  *   - Otherwise the node creates a new cluster with its --peers.  The ids are hashes of the raft
  *     addresses, so all initial members compute the same configuration without communicating. */
 #include "first_start.h"
@@ -127,11 +127,13 @@ static void use_stored_members(struct process *process)
     }
 }
 
-/* Empties an unused data directory, whose node has never voted or stored an entry, in two cases:
+/* Empties the data directory if its node has never voted or stored an entry, and one of these
+ * applies:
  *   - The flags now ask for a different cluster.  This lets an operator correct a mistyped
  *     --peers, or switch to --join.
- *   - The node was or will be a witness.  A witness gets its cluster id from its peers, and that
- *     id changes if the peers are restored from a backup.
+ *   - The directory or the flags are those of a witness (a voter without data).  A witness
+ *     copies its cluster id from its peers.  The stored id may be outdated, because the peers
+ *     get a new one if they are restored from a backup.
  *
  * Sets *cleared if the directory was emptied.  On failure, returns false with a message in
  * `why`. */
@@ -176,10 +178,13 @@ static bool refuse_other_kind(const struct process *process, const char *path, c
                   was_witness ? "with" : "without");
 }
 
-/* Reads the node's identity from its data directory, which takes precedence over --peers.  If there
- * is no directory, notes whether the node must join or discover a cluster.  Sets *known to false if
- * the node has no directory, no --join and no --discover; it must then bootstrap a new cluster.  On
- * failure, returns false with a message in `why`, and may set *cause. */
+/* Reads the node's identity from its data directory, which takes precedence over --peers.
+ *
+ * If there is no directory but the node has --join or --discover, records in `process` that the
+ * node must join or discover a cluster.  If the node has none of the three, sets *known to false;
+ * the node must then bootstrap a new cluster.
+ *
+ * On failure, returns false with a message in `why`, and may set *cause. */
 static bool find_identity(struct process *process, bool *known, enum err *cause, char *why)
 {
     const struct options *options = &process->options;

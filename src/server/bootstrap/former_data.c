@@ -1,19 +1,20 @@
 /* former_data.c - when the data directory is missing, searches nearby for data that the node was
  * probably meant to use.  former_data.h explains why.
  *
- * With --data-dir=DIR --id=NAME, these places are examined:
+ * With --data-dir=DIR --id=NAME, the data directory is DIR/NAME.  These places are examined:
  *
- *   DIR/NAME                     an unfinished restore or join, and data that was set aside in it
- *   DIR/OTHER                    this node under another name, or moved aside
- *   DIR, DIR/../NAME             --data-dir is one level too deep
- *   DIR/OTHER/NAME               --data-dir is one level too high
- *   DIR.SUFFIX/NAME              all of DIR was moved aside, for example to DIR.old
+ *   Place               What the search suspects
+ *   DIR/NAME            a restore or join is unfinished, or old data was saved in a subfolder
+ *   DIR/OTHER           the node had another name, or its directory was renamed
+ *   DIR, DIR/../NAME    --data-dir is one level too deep
+ *   DIR/OTHER/NAME      --data-dir is one level too high
+ *   DIR.SUFFIX/NAME     all of DIR was renamed, for example to DIR.old
  *
  * Other nodes may share DIR.  Their directories are ignored if those nodes are running, or are
  * listed in --peers.
  *
- * With --storage=memory only DIR/NAME is examined.  A node in memory is meant to start empty, but
- * it should not take the place of a node that has data. */
+ * With --storage=memory only DIR/NAME is examined.  Such a node is meant to start empty, but it
+ * should not take the place of a node that has data on disk. */
 #include "former_data.h"
 
 #include <holdfast/data_directory.h>
@@ -43,10 +44,10 @@ enum evidence {
      * under an earlier name and address. */
     EVIDENCE_UNKNOWN_NODE,
     EVIDENCE_ETCD,
-    /* A state or log under another name in the node's own directory, such as state.old. */
+    /* The node's own directory contains a state or a log under an unexpected name, such as
+     * state.old. */
     EVIDENCE_LEFTOVER,
-    EVIDENCE_FORMER_SELF, /* The directory of a stopped node with this node's name or raft address.
-                           */
+    EVIDENCE_FORMER_SELF, /* A stopped node's directory has this node's name or raft address. */
     EVIDENCE_DATA_DIR_IS_NODE,
     EVIDENCE_UNFINISHED_JOIN,
     EVIDENCE_UNFINISHED_RESTORE,
@@ -71,8 +72,9 @@ struct search {
     const struct options *options;
     const struct node_config *config;
     char own_path[DATA_PATH_MAX];
-    /* The strongest evidence so far of existing data that this node was meant to use.  `path` is
-     * where the evidence was found, and `node` describes the node that owns that directory. */
+    /* `trace` is the strongest evidence found so far that this node was meant to start with
+     * existing data.  `path` is the directory with that evidence, and `node` describes the node
+     * that owns the directory. */
     enum evidence trace;
     char path[PATH_MAX];
     struct stored_node node;
@@ -153,8 +155,9 @@ static enum evidence judge_node(const struct stored_node *node, const struct nod
 
 /* ---- the search */
 
-/* Records evidence of former data at `path`, unless equal or stronger evidence is already recorded.
- * Returns true if it was recorded. */
+/* Records that `path` may hold this node's earlier data.  `trace` says how strong the evidence is.
+ * Returns false, and records nothing, if the search has already found evidence that is at least as
+ * strong. */
 static bool note_trace(struct search *search, enum evidence trace, const char *path)
 {
     if (trace <= search->trace)
@@ -193,10 +196,12 @@ static void examine_entries(struct search *search, const char *folder, examine_f
     free(entries);
 }
 
-/* Returns true if this search may skip the entry `name` of the node's own directory.  "log" and
- * "state" are checked later, when the directory is opened.  "creating" and "state.empty" remain if
- * the creation of an empty node or state was interrupted.  An unfinished restore or join may leave
- * them too, but is recognised by its marker file. */
+/* Returns true if the search for lost or leftover data may skip `name`, an entry in the node's own
+ * directory.
+ *
+ * "log" and "state" are checked later, when the directory is opened.  "creating" and "state.empty"
+ * are left behind if the creation of an empty node or state is interrupted.  An unfinished restore
+ * or join may also leave these two entries, but the search detects that case by a marker file. */
 static bool is_handled_by_storage(const char *name)
 {
     return strcmp(name, "log") == 0 || strcmp(name, "state") == 0 ||
@@ -215,8 +220,9 @@ static void examine_own_entry(struct search *search, const char *path, const cha
         note_trace(search, EVIDENCE_LEFTOVER, path);
 }
 
-/* Looks for this node's old data in `path`, an entry of --data-dir.  The entry may be the node's
- * directory under another name, or the parent of the node's directory. */
+/* Looks for this node's old data in `path`, which is the entry `name` of --data-dir.  That entry
+ * may be this node's directory, renamed.  Or the node's directory may lie one level deeper, inside
+ * that entry. */
 static void examine_sibling(struct search *search, const char *path, const char *name)
 {
     char deeper[PATH_MAX];

@@ -1,15 +1,17 @@
-/* former_data.h - keeps a node from creating an empty cluster next to data that it was meant to
- * use.
+/* former_data.h - keeps a node from creating an empty cluster when its real data is in another
+ * directory nearby.
  *
- * A node without a data directory creates one.  If it joins a cluster, it gets the data from there.
- * But if it creates a new cluster, it serves an empty store, and clients conclude that their keys
- * are gone.  The usual causes leave traces on the disk: an interrupted restore, a directory that
- * was moved aside, a changed --id, or a --data-dir that is one level off.  So the node looks for
- * such traces first.
+ * A node that finds no data directory creates one.  That is harmless if the node joins a cluster,
+ * because it gets the data from there.  But if it creates a new cluster, it serves an empty store,
+ * and clients conclude that their keys are gone.
  *
- * An operator who wants an empty cluster anyway renames the old directory to end in ".retired".  We
- * offer no flag for this, because a flag would stay in the configuration, and would also turn off
- * the check after the next loss of data. */
+ * The usual causes are an interrupted restore, a directory that was moved aside, a changed --id, or
+ * a --data-dir that is one level too high or too low.  All of them leave traces on the disk, so the
+ * node looks for those traces first.
+ *
+ * An operator who wants an empty cluster anyway renames the old directory to end in ".retired".
+ * There is no flag to skip the check.  A flag would stay in the configuration, and would still turn
+ * the check off the next time that the data goes missing. */
 #ifndef SERVER_BOOTSTRAP_FORMER_DATA_H
 #define SERVER_BOOTSTRAP_FORMER_DATA_H
 
@@ -17,10 +19,10 @@
 #include <holdfast/node.h>
 #include <holdfast/options.h>
 
-/* Call before a node creates a new cluster with the members in `config`.  Searches the disk for
- * earlier data that the node may have been meant to use, and changes nothing.  Returns OK if there
- * is none, ERR_LOCKED if a restore is unfinished and may still be running, and ERR_FOREIGN for any
- * other trace of data.
+/* Call before this node creates a new cluster with the members in `config`.  Searches the disk for
+ * existing data that the operator may have meant the node to use instead of starting empty.
+ * Changes nothing.  Returns OK if it finds no data, ERR_LOCKED if a restore is unfinished and may
+ * still be running, and ERR_FOREIGN for any other trace of data.
  *
  * After an error, `why` (WHY_MAX bytes) has a message.  *give_up is then a shell command with which
  * the operator can allow an empty cluster anyway, or NULL if there is no such command.  The caller

@@ -76,8 +76,9 @@ static void write_request(struct json *json, const struct process *process)
 
 /* ---- the response */
 
-/* Reads the cluster's id from a member's response.  Also reads the lineage, if there is one, which
- * names the cluster that this one was restored or recovered from. */
+/* Reads the cluster's id from a member's response to our join request.  If the cluster was restored
+ * or recovered from an earlier cluster, also reads the "lineage", which names that earlier
+ * cluster. */
 static bool read_cluster(const cJSON *json, struct identity *identity)
 {
     const char *lineage = tree_text(json, "lineage");
@@ -161,9 +162,11 @@ static void read_refusal(const struct http_client_response *response, struct ref
     cJSON_Delete(json);
 }
 
-/* Returns true if retrying the request to join is pointless.  The error "no_such_member" means that
- * the member named in --replace is unknown.  The node that answered may merely be lagging, so that
- * error is final only after several tries.  *unknown counts those tries. */
+/* Returns true if the request to join was refused for good, so that a retry is pointless.
+ *
+ * The error "no_such_member" means that the answering node does not know the member named in
+ * --replace.  That node may merely be lagging, so this error is final only after UNKNOWN_MAX
+ * retries.  *unknown counts how often it has occurred. */
 static bool is_final(const struct refusal *refusal, unsigned *unknown)
 {
     static const char *const codes[] = { "bad_request", "member_exists", "too_large",
@@ -242,8 +245,8 @@ static enum joining ask_members(struct process *process, struct question *questi
         struct refusal refusal;
         if (strcmp(join->at[i], process->options.raft_addr) == 0)
             continue;
-        /* The key file may hold several cluster keys.  Try the next one on each pass over the list.
-         */
+        /* The key file may hold several of the secret keys that the nodes share.  Use the next key
+         * on each pass over the addresses to join. */
         unsigned key = tries / join->n;
         tries++;
         question_ask(question, key, join->at[i], &response);
@@ -307,10 +310,11 @@ static bool awaits_same_members(const cJSON *whois, const struct identity *ident
     return tree_is_true(whois, "bootstrapping") && strcmp(members, identity->members) == 0;
 }
 
-/* A new witness asks its peers for the cluster id.  It adopts a peer's id only if that peer is
- * bootstrapping with the same members.  Otherwise the witness keeps the id that it has computed
- * from its own flags.  If that id is wrong, the peers refuse the witness later, like any node of
- * another cluster. */
+/* Asks the peers of a new witness for the cluster id, and waits until one answers.
+ *
+ * The witness adopts the peer's cluster id only if that peer is bootstrapping a cluster with the
+ * same members.  Otherwise the witness keeps the cluster id that it has computed from its own
+ * flags.  If that id is wrong, the peers later refuse the witness as a node of another cluster. */
 void server_ask_cluster_id(struct process *process)
 {
     const struct address_list *peers = &process->options.peers;

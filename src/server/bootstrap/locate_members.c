@@ -2,20 +2,21 @@
  *
  * A member that moves tells the others its new address when it connects to them.  But if the others
  * have moved too, it cannot reach any of them, and without a leader the log cannot spread the new
- * addresses.  So while a member is silent, this node sends GET /raft/whois once a second to the
- * members' known addresses, and to those from --join, --peers and --discover.
+ * addresses.  So while any member is silent, this node asks who is running at each address that it
+ * knows, by sending GET /raft/whois once a second.  It tries the members' addresses, and those from
+ * --join, --peers and --discover.
  *
  * An answer only changes the address at which this node looks for a member.  It never changes the
  * Raft configuration, and the transport still checks the member's identity when it connects.
  *
  * The answers serve three more purposes:
  *
- *   - A node without a leader learns of members that were added while it was away.  One of them may
- *     be the leader, and unable to connect to this node.
- *   - A new node that cannot connect to any member answers with its request to join, which this
- *     node then relays (question.h).
- *   - An answer may show that another cluster has formed at a voter's address (survivor_notice.h).
- */
+ *   - If this node has no leader, it learns of members that were added while it was away.  One
+ *     of them may be the leader, and be unable to connect to this node.
+ *   - A new node may be unable to connect to any member.  It then puts its request to join into
+ *     its answer, and this node relays that request (question.h).
+ *   - An answer may show that another cluster has formed at a voter's address
+ *     (survivor_notice.h). */
 #include "locate_members.h"
 
 #include "../loop.h"
@@ -52,16 +53,17 @@ enum {
      * second. */
     SILENT_MS = 3000,
     LOG_AGAIN_ROUNDS = 10,
-    /* Allows one request for each member, and one for each address from --join, --peers and DNS. */
+    /* The most GET /raft/whois requests in flight.  There is room for one to each member, and one
+     * to each address from --join, --peers and DNS. */
     REQUESTS_MAX = 3 * MEMBERS_MAX + CONTACTS_MAX,
 };
 
 struct locator {
     struct process *process;
     struct event *timer;
-    /* The locator asks other nodes who they are (GET /raft/whois) in rounds, which `round` counts.
-     * The warning that a moved member has an unsuitable certificate is not repeated before round
-     * `log_from_round`. */
+    /* `round` counts the rounds in which this node has asked other nodes who they are (GET
+     * /raft/whois).  `log_from_round` limits how often the node warns that a member at a new
+     * address has an unsuitable certificate: the warning is not repeated before that round. */
     unsigned round, log_from_round;
     /* The node's state when the timer last fired.  `bootstrapping` is true if the node was waiting
      * for the initial members of a new cluster.  `seeks_leader` is true if it had no leader and was
@@ -73,10 +75,12 @@ struct locator {
         /* The HTTP request in progress, or NULL if this slot is free. */
         struct http_client *client;
         char contact[ADDRESS_MAX + 1];
-        /* Selects which cluster key to try, if there are several. */
+        /* Peer TLS may be configured with several pre-shared keys ("cluster keys").  This is the
+         * index of the key to try, modulo the number of keys. */
         unsigned key;
-        /* If the node at `contact` has handed us its request to join, this is the number that
-         * identifies the request.  It must be sent back with the answer (question.h). */
+        /* The node at `contact` may have asked this node to relay its request to join the cluster
+         * (question.h).  This number then identifies that request, and must be sent back to
+         * `contact` with the answer. */
         uint64_t ticket;
     } requests[REQUESTS_MAX];
 };
@@ -107,8 +111,8 @@ static bool is_accounted_for(const struct node *node, const char *contact)
 }
 
 /* Handles a /raft/whois response that says member `id` is now at `raft_addr`.  Switches to the new
- * address if the member does not respond at its old one.  The responder's certificate must name
- * both the old and the new host.  Otherwise any node could pose as a member that has moved. */
+ * address if the member is silent at its old one.  The TLS certificate on `connection` must name
+ * both the old and the new host, or else any node could pose as a member that has moved. */
 static void note_address(struct locator *locator, struct bufferevent *connection, raft_id id,
                          const char *raft_addr)
 {
@@ -150,8 +154,9 @@ static void on_answer_sent(void *arg, const struct http_client_response *respons
     request->client = NULL;
 }
 
-/* This node has fetched a request from a new node, and passed it to its own raft port.  This
- * callback receives the response, and delivers it to the new node. */
+/* If a new node cannot connect to any member, this node fetches the new node's request, and sends
+ * it to this node's own raft port (question.h).  This callback receives the response from that
+ * port, and delivers it to the new node. */
 static void on_answered(void *arg, const struct http_client_response *response)
 {
     struct locate_request *request = arg;
@@ -170,10 +175,12 @@ static void on_answered(void *arg, const struct http_client_response *response)
     request->client = http_client_start(process->loop.base, &answer, on_answer_sent, request);
 }
 
-/* Sends a request to `address`: a request to join with the body `join`, or GET /raft/whois if
- * `join` is empty.  A header names this node's raft address, so that the receiver can tell which
- * member is asking.  The callback `done` must check the host name in the server's certificate,
- * because this function does not. */
+/* Sends a request to `address`.  If `join` is not empty, it is the body of a request to join the
+ * cluster.  Otherwise the request is GET /raft/whois.  A header names this node's raft address, so
+ * that the receiver can tell which member is asking.
+ *
+ * This function does not check the host name in the receiver's certificate, so the callback `done`
+ * must. */
 static void send_question(struct locate_request *slot, const char *address, struct slice join,
                           http_client_fn *done)
 {
@@ -188,9 +195,11 @@ static void send_question(struct locate_request *slot, const char *address, stru
     slot->client = http_client_start(process->loop.base, &request, done, slot);
 }
 
-/* A new node has handed this node a request.  Forwards the request to this node's own raft port.
- * The handler on that port cannot see the new node's certificate, so this function checks that the
- * certificate names the raft address with which the new node wants to join. */
+/* A new node that cannot connect to any member has passed us its request over `connection`, which
+ * we opened.  Forwards the request to our own raft port.
+ *
+ * The handler on that port cannot see the new node's certificate.  So this function first checks
+ * that the certificate matches the new node's raft address. */
 static void relay_question(struct locate_request *request, struct bufferevent *connection,
                            const char *join)
 {
@@ -204,9 +213,9 @@ static void relay_question(struct locate_request *request, struct bufferevent *c
 
 /* ---- another cluster at a voter's address */
 
-/* `whois` is the identity that the node at a voter's address has reported.  Checks whether that
- * node belongs to another cluster, which has taken over the address.  If so, tells the other
- * cluster that this node still has the data of the earlier cluster, and returns true. */
+/* Checks whether a new cluster has taken over the address of one of our voters.  `whois` is the
+ * identity that the node at that address has reported.  If that node belongs to a new cluster,
+ * tells it that we still have the data of the earlier cluster, and returns true. */
 static bool notify_if_rival(struct locate_request *request, struct bufferevent *connection,
                             const cJSON *whois)
 {

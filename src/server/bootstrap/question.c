@@ -1,8 +1,9 @@
-/* question.c - sends a new node's request to a member of the cluster, or lets a member fetch that
+/* question.c - delivers one HTTP request, such as a request to join, from a new node to a member of
+ * the cluster.  If the new node cannot connect, it waits for a member to connect and fetch the
  * request.  question.h describes the exchange.
  *
- * This happens before the node and the main event loop run.  So the functions here block, and run a
- * private event loop meanwhile. */
+ * The new node's main event loop is not running yet.  So the functions here block, and run a
+ * private event loop while they wait. */
 #include "question.h"
 
 #include "../tls_files.h"
@@ -98,9 +99,10 @@ bool certificate_matches_host(struct bufferevent *connection, const char *addres
 
 /* ---- serving a member that connects to this node to fetch its request */
 
-/* Returns true if `request` comes from one of the members that this node is asking to join.  An
- * unrelated cluster may still list this node's address and connect to it.  That cluster must not be
- * given this node's join request. */
+/* This node wants to join a cluster, and is asking the members in `question->members` to add it.
+ * Returns true if `request` comes from one of them.  The check is needed because an unrelated
+ * cluster may still list this node's address and connect to it.  That cluster must not be given
+ * this node's join request. */
 static bool is_from_member(const struct question *question, struct http_request *request)
 {
     const char *sender = http_request_header(request, RAFT_ADDR_HEADER);

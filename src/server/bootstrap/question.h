@@ -30,10 +30,11 @@
  * to deliver the request. */
 struct question {
     const struct process *process;
-    /* The raft addresses of the members that may connect to this node and fetch the request. */
+    /* The raft addresses of the members that may answer the request.  If this node cannot connect
+     * to them, they may connect to this node and fetch the request. */
     const struct address_list *members;
-    /* The JSON body of a request to join.  If it is empty, the request is GET /raft/whois
-     * instead. */
+    /* For a request to join the cluster, the JSON body.  If `join` is empty, the node sends GET
+     * /raft/whois instead, to learn the cluster's id. */
     struct slice join;
     struct event_base *base;
     /* If this node cannot connect to a member, it listens on its raft port, so that a member can
@@ -48,20 +49,26 @@ struct question {
     struct http_client_response response;
 };
 
-/* Prepares a request that will be sent to one of `members`.  For a request to join the cluster,
- * `join` is the body.  If `join` is empty, the request asks for the cluster's id instead.  All
+/* Prepares a request that will be sent to one of `members`.  If `join` is not empty, it is the body
+ * of a request to join the cluster.  Otherwise the request asks for the cluster's id.  All
  * arguments must stay valid until question_fini. */
 void question_init(struct question *question, const struct process *process,
                    const struct address_list *members, struct slice join);
 void question_fini(struct question *question);
-/* Sends the request to the member at `address`, and blocks until the attempt has ended.  Members
- * can also connect to this node and fetch the request.  If one has answered that way in the
- * meantime, `out` gets that answer instead.  `key` selects which cluster key to try, if there are
- * several.  The caller releases out->body, which is never NULL. */
+/* Sends the question's HTTP request to the member at `address`, and blocks until the attempt has
+ * ended.  The caller releases out->body, which is never NULL.
+ *
+ * If a firewall blocks outgoing connections, a member can instead connect to this node, fetch the
+ * request, and deliver the answer.  If that has happened meanwhile, `out` gets that member's
+ * answer.
+ *
+ * If several cluster keys (the nodes' shared TLS secrets) are configured, `key` selects the one to
+ * try. */
 void question_ask(struct question *question, unsigned key, const char *address,
                   struct http_client_response *out);
-/* Waits `ms` milliseconds between two attempts to send the request.  Meanwhile a member may connect
- * to this node and fetch the request.  If that member delivers an answer, the wait ends early. */
+/* Waits `ms` milliseconds between two attempts to send this node's request (`question`) to a
+ * member.  During the wait, a member may connect to this node and fetch the request itself.  If
+ * that member delivers an answer, the wait ends early. */
 void question_pause(struct question *question, uint32_t ms);
 
 /* Builds an HTTP request for the raft port at `address`.  If `join` is empty, the request is GET

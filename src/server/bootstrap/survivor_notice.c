@@ -1,6 +1,7 @@
-/* survivor_notice.c - writes and receives POST /raft/survivor.  With that request, a node that
- * still has the data of an earlier cluster introduces itself to a new cluster at the same
- * addresses. */
+/* survivor_notice.c - builds and handles the request POST /raft/survivor.
+ *
+ * A new cluster may form at the addresses of an earlier cluster.  A node that still has the earlier
+ * cluster's data (a survivor) sends this request to tell the new cluster that it exists. */
 #include "survivor_notice.h"
 
 #include "question.h"

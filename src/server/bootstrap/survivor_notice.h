@@ -18,14 +18,18 @@
 
 #define SURVIVOR_NOTICE_PATH "/raft/survivor"
 
-/* Examines `whois`, the response to GET /raft/whois from the node at `contact`.  Returns true if
- * that node belongs to another cluster, which has taken over the address of one of our voters.  In
- * that case, records that our node is a survivor, which means that it still has the earlier
- * cluster's data.  Also writes the body for POST /raft/survivor to `notice`. */
+/* Examines `whois`, which is the response of the remote node at `contact` to GET /raft/whois.
+ * Returns true if the remote node belongs to a different cluster, which has taken over the address
+ * of one of our voters.
+ *
+ * In that case our node is a *survivor*: it still has the data of the earlier cluster.  The
+ * function records this, and writes to `notice` the body of the POST /raft/survivor that warns the
+ * remote node. */
 bool survivor_notice_prepare(struct process *process, const char *contact, const cJSON *whois,
                              struct json *notice);
-/* If `request` is for /raft/survivor, records the node that it describes, answers the request, and
- * returns true.  Returns false for any other path, and leaves the request unanswered. */
+/* If `request` is for /raft/survivor, it describes a survivor: a member of an earlier cluster that
+ * still has that cluster's data.  Records the survivor, answers the request, and returns true.  For
+ * any other path, returns false and leaves the request unanswered. */
 bool survivor_notice_receive(struct node *node, struct http_request *request);
 
 #endif

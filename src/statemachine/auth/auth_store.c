@@ -11,9 +11,11 @@
  *   c                             the state's clock, 8 bytes, big-endian
  *
  * The state's clock is the latest time stamp among the applied entries.  It determines when tokens
- * expire.  The clock changes with nearly every entry, so its row is written only once per flush to
- * disk.  But the row's checksum is updated with every change, because nodes compare the checksums
- * of their states at times that are unrelated to flushes. */
+ * expire.
+ *
+ * The clock changes with nearly every entry, so its row is written only once per flush to disk.
+ * The checksum of the whole state still follows every change of the clock.  That is necessary
+ * because nodes compare these checksums at any log index, not only after a flush. */
 #include "auth_store.h"
 
 #include "../mvcc/tables.h"
@@ -48,7 +50,7 @@ struct role {
 struct token {
     struct blob *row;
     struct auth_token token;
-    /* True if `rights` is valid.  rights_of computes it when it is first needed. */
+    /* True once rights_of has computed `rights`, which it does on first use. */
     bool has_rights;
     /* The combined permissions of the token's roles.  It points into those roles. */
     struct auth_rights rights;
@@ -65,8 +67,8 @@ struct identities {
      * token is created.  `next_expiry_ms` is the time at which the next token expires, or 0 if no
      * token will expire. */
     uint64_t clock_ms, next_expiry_ms;
-    /* Increases whenever a role or token changes, or a token expires.  It restarts from 0 on
-     * loading. */
+    /* A counter that increases whenever a role or token changes, or a token expires.  It restarts
+     * from 0 when the roles and tokens are loaded from the store. */
     uint64_t changes;
 };
 
@@ -198,9 +200,9 @@ static bool has_expired(const struct auth_token *token, uint64_t now_ms)
 
 static void find_next_expiry(struct identities *all)
 {
-    /* This function is also called when a token has just expired.  An expiry modifies no stored
-     * row, but must still increase `changes`, so that the node rechecks the permissions of waiting
-     * requests. */
+    /* Increase `changes`, so that the node rechecks the permissions of waiting requests.  That is
+     * needed even if no role or token was modified, because this function also runs when a token
+     * has just expired. */
     all->changes++;
     all->next_expiry_ms = 0;
     for (uint32_t i = 0; i < all->n_tokens; i++) {
@@ -525,8 +527,9 @@ static enum err enable(struct statemachine *sm, struct slice row)
         return OK;
     all->enabled = blob_copy(row);
     put_row(sm, slice_of("e", 1), row);
-    /* Flush at once.  Otherwise, after a crash, the node would serve clients without authentication
-     * until a leader lets it apply this entry again. */
+    /* Ask for an immediate flush of the state.  Otherwise a crash could lose this change.  The
+     * restarted node would then serve clients without authentication, until it learns from a leader
+     * that this entry is committed. */
     sm->urgent = true;
     return OK;
 }

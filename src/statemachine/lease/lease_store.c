@@ -1,16 +1,18 @@
 /* lease_store.c - stores the leases, and which keys are bound to each of them.
  *
- *     table              key          value
- *     TABLE_LEASES       <id>         time to live, owner, grant, number of keys, last renewal
- *     TABLE_LEASES       0            the lease clock (statemachine_lease_clock)
- *     TABLE_LEASE_KEYS   <id><key>    empty; the row says that the key is bound to the lease
+ *   table              key          value
+ *   TABLE_LEASES       <id>         time to live, owner, log index of the grant, number of keys,
+ *                                   last renewal
+ *   TABLE_LEASES       0            the clock for lease expiry (statemachine_lease_clock)
+ *   TABLE_LEASE_KEYS   <id><key>    empty; the row says that the key is bound to the lease
  *
- * All leases are also kept in memory.  Their keys are not, so a lease may have any number of keys.
- * A key's own row in TABLE_KEYS names its lease too.
+ * A key's own row in TABLE_KEYS also names its lease.  All leases are kept in memory as well.
+ * Their keys are not, so a lease may have any number of keys.
  *
- * A put with a time to live creates a *single* lease, for that key alone.  When the key is deleted
- * or gets another lease, the single lease is *unused*.  It is removed only after the whole log
- * entry is applied, because a rollback would need it again. */
+ * A put with a time to live creates a lease for that key alone, called a *single* lease.  When the
+ * key is deleted or gets another lease, the single lease becomes *unused*.  An unused lease is
+ * removed only after the whole log entry is applied, because rolling back the entry would need the
+ * lease again. */
 #include "lease_store.h"
 
 #include "../auth/auth_store.h"
@@ -52,8 +54,9 @@ RB_HEAD(unused_leases, stored_lease);
 struct leases {
     struct leases_by_id all;
     struct leases_by_due due;
-    /* All leases, sorted by `lease.renewal`.  That field is LEASE_TIMED (sorts first), the Raft
-     * term in which the lease may last have been renewed, or LEASE_NEW (sorts last). */
+    /* All leases, sorted by `lease.renewal` (statemachine_leases.h).  The leases with LEASE_TIMED
+     * come first, and those with LEASE_NEW last.  The others are ordered by the last Raft term in
+     * which they may have had a keepalive. */
     struct leases_by_renewal by_renewal;
     struct unused_leases unused;
     uint64_t clock_ms;
@@ -79,9 +82,9 @@ static int compare_due(const struct stored_lease *a, const struct stored_lease *
     return order != 0 ? order : compare_ids(a, b);
 }
 
-/* Orders leases by the field `renewal`.  If both leases have LEASE_TIMED, or both have LEASE_NEW,
- * the shorter time to live comes first.  That lets shortest_ttl_ms find the minimum with one
- * search. */
+/* Orders leases by the field `renewal`.  Leases whose `renewal` is LEASE_TIMED are ordered among
+ * themselves by their time to live, shortest first, and so are those with LEASE_NEW.  That lets
+ * shortest_ttl_ms find the minimum of either group with one search. */
 static int compare_renewals(const struct stored_lease *a, const struct stored_lease *b)
 {
     uint64_t one = a->lease.renewal, other = b->lease.renewal;
@@ -199,8 +202,8 @@ static void forget(struct leases *leases, struct stored_lease *stored)
 
 /* ---- changing a lease both in memory and in its table */
 
-/* Creates the lease that the current log entry grants.  Returns ERR_TOO_LARGE if the lease's owner
- * has used up its share of LEASES_MAX. */
+/* Creates the lease that the current log entry grants.  Returns ERR_TOO_LARGE if the cluster has
+ * reached LEASES_MAX leases, and the lease's owner already holds its fair share of them. */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
     struct lease lease = { .info = *info, .renewal = LEASE_NEW };
@@ -221,8 +224,8 @@ void leases_drop(struct statemachine *sm, uint64_t id)
     forget(sm->leases, stored);
 }
 
-/* Creates the lease info->id, or overwrites it if it exists.  An existing lease keeps the keys that
- * are bound to it, and nothing else. */
+/* Creates the lease with the id info->id, or overwrites it if it exists.  Keys that are bound to an
+ * overwritten lease stay bound to it.  All its other fields are replaced. */
 static void replace(struct statemachine *sm, const struct lease_info *info, uint64_t renewal)
 {
     struct stored_lease *old = find(sm, info->id);
@@ -235,9 +238,9 @@ static void replace(struct statemachine *sm, const struct lease_info *info, uint
     keep(sm->leases, &lease);
 }
 
-/* Creates or overwrites lease `id` with a placeholder whose time to live is unknown, as an import
- * or a restore needs.  The placeholder is marked `single`, so it is removed when its last key
- * is. */
+/* Creates or overwrites the lease `id` with a placeholder.  A key needs one if its lease's real
+ * time to live is unknown, because the key is being imported or restored from the history.  The
+ * placeholder is marked `single`, which means that it is removed together with its last key. */
 static void set_placeholder(struct statemachine *sm, uint64_t id, raft_term term)
 {
     const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true };
@@ -302,9 +305,10 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     return err;
 }
 
-/* After finding one permitted key, the loop jumps to the end of the contiguous range that the token
- * may access, and looks for the lease's next key from there.  So the cost depends on the number of
- * the token's permissions, and not on the number of keys. */
+/* The loop does not check every key of the lease.  When it finds a key that the token may access,
+ * it skips the whole permitted range around that key, and continues with the lease's next key after
+ * the range.  So the cost depends on the number of the token's permissions, and not on the number
+ * of keys. */
 enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
                           enum auth_access access, uint64_t *work, int64_t *read_left)
 {
@@ -356,9 +360,9 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
         bind_key(sm, to, key, 1);
 }
 
-/* Moves `key` back from the lease `had` to the lease `has` when a put is rolled back.  A single-key
- * lease is created by the put itself, so the rollback also removes such a lease if it has no key
- * left. */
+/* Called when a put of `key` is rolled back.  `had` is the key's lease before the rollback, and
+ * `has` is its lease afterwards.  If the put created the lease `had` just for this key, and the
+ * lease now has no key left, the lease is removed too. */
 void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
@@ -369,8 +373,9 @@ void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 }
 
 /* Moves a key back to its previous lease, when a restore rolls back a committed change.  If that
- * lease has ended, it is recreated as a placeholder, because its time to live is no longer known.
- * The placeholder accepts no new keys, and is removed with its last key. */
+ * lease has ended meanwhile, its time to live is no longer known, so the function creates a
+ * placeholder lease with the same id.  A placeholder accepts no new keys, and is removed with its
+ * last key. */
 void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
@@ -380,8 +385,10 @@ void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t h
 }
 
 /* Restarts the lease of each key that a KV_TOUCH in `command` has touched, as if the lease were
- * newly granted.  An expiry command names the grant that it ends, so an expiry that the leader
- * proposed before the touch will fail. */
+ * newly granted.
+ *
+ * The leader may already have proposed the lease's expiry.  That expiry command applies only to the
+ * earlier grant, so it will fail and leave the lease alive. */
 void leases_touch(struct statemachine *sm, const struct command *command,
                   const struct command_result *result)
 {
@@ -397,9 +404,9 @@ void leases_touch(struct statemachine *sm, const struct command *command,
 
 void leases_applied(struct statemachine *sm, uint64_t *work)
 {
-    /* Remove the leases that were created for a single key and have lost that key.  To bound the
-     * time for one log entry, remove at most as many as a batch can have operations.  The rest are
-     * removed after the following entries. */
+    /* A key that is put with a time to live gets a lease of its own.  Remove such leases if their
+     * key is gone.  To bound the time for one log entry, remove at most `max`, the highest number
+     * of operations in a batch.  The rest are removed after the following entries. */
     uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1;
     for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++) {
         leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
@@ -551,16 +558,17 @@ void leases_forget_silence(struct statemachine *sm)
     }
 }
 
-/* Returns the first lease whose field `renewal` is at least `renewal`, in ascending order of that
- * field.  Returns NULL if there is none. */
+/* Searches the leases in ascending order of `lease.renewal`, and returns the first whose value is
+ * at least `renewal`.  Returns NULL if there is none. */
 static struct stored_lease *first_renewed(const struct statemachine *sm, uint64_t renewal)
 {
     struct stored_lease probe = { .lease.renewal = renewal };
     return RB_NFIND(leases_by_renewal, &sm->leases->by_renewal, &probe);
 }
 
-/* Returns a lease whose last keepalive was in a term before `term`, or NULL if there is none.
- * Skips leases marked LEASE_TIMED, whose time without a keepalive is already being measured. */
+/* Returns a lease for which a leader before `term` may have answered keepalives, but no leader
+ * since.  Returns NULL if there is none.  Leases marked LEASE_TIMED are skipped, because the
+ * cluster is already measuring how long they have gone without a keepalive. */
 static struct stored_lease *first_untimed(const struct statemachine *sm, raft_term term)
 {
     struct stored_lease *stored = first_renewed(sm, LEASE_TIMED + 1);
@@ -573,10 +581,13 @@ static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
     return clock_ms != 0 ? slice_of(out, 8) : NO_ROW;
 }
 
-/* Advances the lease clock by `command->elapsed_ms`, a period during which the current leader was
- * in office.  Also records since when leases have had no keepalive.  A lease last renewed in an
- * earlier term had none during the whole period, so it gets the period's start.  A new lease may
- * have been granted at any time during the period, so it gets the period's end. */
+/* Advances the replicated lease clock by `command->elapsed_ms`, a period during which the current
+ * leader was in office.
+ *
+ * Also records, on that clock, since when a lease has had no keepalive.  If the lease was last
+ * renewed in an earlier term, it had no keepalive during the whole period, so its idle time counts
+ * from the period's start.  A new lease may have been granted at any time during the period, so its
+ * idle time counts from the period's end. */
 void leases_advance_clock(struct statemachine *sm, const struct command *command, uint64_t *work)
 {
     unsigned char key[LEASE_ID_SIZE], old[8], row[8];

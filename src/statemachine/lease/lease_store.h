@@ -24,8 +24,9 @@ void leases_grant(struct statemachine *sm, const struct command *command,
  * this lease.  Returns ERR_NO_LEASE if the lease does not exist. */
 enum err leases_renew(struct statemachine *sm, uint64_t id);
 /* Applies a COMMAND_LEASE_TIME, which adds the time that has elapsed on the leader to the
- * replicated lease clock (statemachine_lease_clock).  For leases that have had no keepalive in this
- * term, it also starts to count their idle time on that clock. */
+ * replicated lease clock (statemachine_lease_clock).  If a lease has had no keepalive in this term,
+ * the function also records the clock's value in the lease, once.  A later leader can then tell how
+ * long the lease has been idle. */
 void leases_advance_clock(struct statemachine *sm, const struct command *command, uint64_t *work);
 /* Treats all leases as renewed in the current term.  This discards the time that each lease has
  * gone without a keepalive, so each gets its full time to live again. */
@@ -35,8 +36,8 @@ void leases_forget_silence(struct statemachine *sm);
 void leases_touch(struct statemachine *sm, const struct command *command,
                   const struct command_result *result);
 /* Checks whether a COMMAND_END_LEASE may proceed.  Returns ERR_NO_LEASE if the lease does not
- * exist, or was granted again since the command was made.  Returns ERR_CONDITION_FAILED if the
- * command has `if_unused` set, and the lease still has keys. */
+ * exist, or if the command refers to an earlier grant of the same lease id.  Returns
+ * ERR_CONDITION_FAILED if the command has `if_unused` set and the lease still has keys. */
 enum err leases_check_end(const struct statemachine *sm, const struct command *command);
 /* Returns true if `key` has the form NAME/LEASE of a lock's key (lock_key.h), and that lease
  * exists. */
@@ -44,14 +45,14 @@ bool leases_is_lock_key(const struct statemachine *sm, struct slice key);
 /* Removes a lease, whose keys must be gone already.  Does nothing if the lease does not exist. */
 void leases_drop(struct statemachine *sm, uint64_t id);
 
-/* Prepares the lease op->lease before a put binds a key to it.  `as` is the id of the requester's
+/* Prepares the lease `op->lease` before a put binds a key to it.  `as` is the id of the requester's
  * token, or 0 to skip the permission check.
  *
- * If `op` has a time to live, the function creates the lease for this key alone.  It fails with
- * ERR_BAD_REQUEST if the lease id is in use, and with ERR_TOO_LARGE if there are too many leases.
+ * If `op` has a time to live, the function creates a new lease just for this key.  It returns
+ * ERR_BAD_REQUEST if the lease id is in use, and ERR_TOO_LARGE if there are too many leases.
  *
- * If `op` has no time to live, the lease must exist and accept further keys, or the result is
- * ERR_NO_LEASE.  The requester must also be allowed to write all keys of the lease
+ * If `op` has no time to live, the lease must already exist and accept further keys.  Otherwise the
+ * function returns ERR_NO_LEASE.  The requester must also be allowed to write all keys of the lease
  * (leases_authorize). */
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
                         uint64_t *work, int64_t *read_left);
@@ -70,15 +71,16 @@ lease_undo_fn leases_undo_move;
 /* A callback for mvcc_undo, used when a restore rolls back committed revisions.  It binds a key to
  * its previous lease again, and recreates that lease if it has ended in the meantime. */
 lease_undo_fn leases_undo_past_move;
-/* Like leases_move, for a key that is imported from etcd.  If the lease `to` does not exist yet,
- * creates a placeholder lease, which is removed with its last key.  Does not check LEASES_MAX. */
+/* Moves a key that is imported from etcd from the lease `from` to the lease `to`, like leases_move.
+ * If `to` does not exist yet, creates a placeholder lease, which is removed with its last key.
+ * Does not check LEASES_MAX. */
 void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
 /* Creates a lease that is imported from etcd.  If the import has already made a placeholder for the
  * lease, turns that placeholder into an ordinary lease.  The lease gets its full time to live.
  * Does not check LEASES_MAX. */
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info);
-/* Turns all leases back into placeholders, which last only as long as they have keys.  An import
- * does this before it copies etcd's current leases. */
+/* Turns every lease into a placeholder, which is a lease that is removed with its last key.  An
+ * import calls this before it copies etcd's current leases. */
 void leases_reset_imported(struct statemachine *sm);
 /* Lists a page of at most `bytes_max` bytes of the keys that are bound to lease `id`.  Starts after
  * result->last if that is set, and otherwise after the key `after`.  Call it again until

@@ -56,8 +56,8 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (!change_row_decode(walk->key, walk->row, &row))
             return ERR_CORRUPT;
         /* A change's `offset` is the total size of all earlier changes, so an unexpected offset
-         * means that a change is missing.  Compaction deletes nothing after the revision
-         * `mvcc->horizon`, so a gap there means that the store is damaged. */
+         * means that a change is missing.  Up to the revision `mvcc->horizon`, compaction may have
+         * deleted it.  After that revision, a missing change means that the store is damaged. */
         if (revision > mvcc->horizon && row.offset != next_offset)
             return ERR_CORRUPT;
         next_offset = row.offset + change_row_weight(&row);
@@ -73,9 +73,9 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (row.at.revision != revision)
             examined = 0;
         revision = row.at.revision;
-        /* Count each step of the pattern match as one byte in `examined`.  That way
-         * `query->revision_bytes_max` also limits the time that an expensive pattern can take in
-         * one call. */
+        /* Count each step of the pattern match as one byte in `examined`.  `examined` is capped by
+         * `query->revision_bytes_max`, so that cap also limits the time that an expensive pattern
+         * can take in one call. */
         uint64_t steps = 0;
         bool is_wanted = kv_range_contains(query->lower, query->upper, row.key) &&
                          (pattern == NULL || pattern_matches(pattern, row.key, &steps));

@@ -1,25 +1,27 @@
 /* compaction.c - advances the compaction revision, and deletes the old versions of keys that can
  * then no longer be read.
  *
- * The deletion is called the *sweep*.  It runs up to a revision C, the *horizon*, and reads the
- * changes up to C in order.  Each change makes the previous version of its key obsolete, and a
- * delete is itself obsolete.  In this example C is 5, and each change begins with its position
- * (revision, number within the revision):
+ * The deletion is called the *sweep*.  A sweep reads the changes in order, up to a revision C that
+ * is called the *horizon*.  Each change makes the previous version of its key obsolete.  A change
+ * that deletes a key is itself obsolete too.  In this example C is 5, and each change begins with
+ * its position (revision, number within the revision):
  *
- *   (2,0) a=1          deleted, because (4,0) replaced it
- *   (2,1) b=1          deleted, because (3,0) replaced it
- *   (3,0) b deleted    deleted, because no read can see b any more
- *   (4,0) a=2          deleted, because (5,0) replaced it
+ *   (2,0) a=1          removed, because (4,0) replaced it
+ *   (2,1) b=1          removed, because (3,0) replaced it
+ *   (3,0) delete b     removed, because no read can see b any more
+ *   (4,0) a=2          removed, because (5,0) replaced it
  *   (4,1) c=1          kept as the version of c at revision 5
  *   (5,0) a=3          kept
  *
  * All changes of revision C itself are kept, even deletes, because a watch may start at C.  So the
  * next sweep begins with C again.
  *
- * The obsolete rows lie all over the table.  They are queued and then deleted in the order of their
- * positions, so that each LMDB page is rewritten only once.  This order also deletes the older
- * versions of a key before the newer ones, which link to them.  So a sweep that a crash has
- * interrupted can simply start over. */
+ * The obsolete rows lie all over the table.  They are queued and then removed in the order of their
+ * positions, so that each LMDB page is rewritten only once.
+ *
+ * This order also makes a sweep safe against crashes.  An old version is found through a link in
+ * the next version of its key, and is always removed before that next version.  So an interrupted
+ * sweep can simply start over. */
 #include "compaction.h"
 #include "tables.h"
 #include "times.h"
@@ -37,8 +39,8 @@
 #include <stdlib.h>
 
 enum {
-    /* The estimated processor time, in the units of work.h, for queueing or deleting one obsolete
-     * change. */
+    /* The estimated processor time, in the units of work.h, for deleting one obsolete row of the
+     * history, or for adding the row to the queue of rows to delete. */
     WORK_SWEEP = WORK_ROW_MIN,
     /* The maximum number of obsolete changes that are queued for deletion (4 MiB of memory).  When
      * the queue is full, the oldest changes are deleted before the scan of the history
@@ -105,8 +107,9 @@ static void sweep_queue_clear(struct sweep_queue *queue)
 
 /* ---- moving the compaction revision */
 
-/* Reads the first change from position `from` up to, but not including, `to`.  If `backward` is
- * set, reads the last one instead.  Returns ERR_NOT_FOUND if there is no change in between. */
+/* Reads the first change in the history that lies at or after `from`, and before `to`.  If
+ * `backward` is set, reads the last such change instead.  Returns ERR_NOT_FOUND if there is
+ * none. */
 static enum err read_first(struct mvcc *mvcc, struct kv_position from, struct kv_position to,
                            bool backward, struct change_row *out)
 {
@@ -252,9 +255,9 @@ void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
     mvcc->sweep_at = added;
 }
 
-/* Removes a deleted key from TABLE_DELETED.  `position` is the position of the delete.  If the key
- * was created again since then, the table is left alone, because any row for the key belongs to a
- * later delete. */
+/* Removes a deleted key from TABLE_DELETED, which maps each deleted key to the place of its delete
+ * in the history.  `position` is that place.  If the key was created again after this delete, the
+ * table is left alone, because any row for the key then belongs to a later delete. */
 static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_t *work)
 {
     struct change_row tombstone;
@@ -265,9 +268,10 @@ static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_
     work_spend(work, WORK_LOOKUP + key_extra_work(tombstone.key) +
                          tombstone.key.size / WORK_BUFFER_BYTES);
     err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
-    /* A delete that is not the first change of its revision probably belongs to a range delete, so
-     * the adjacent keys in TABLE_DELETED will be removed too.  Tell the write buffer, which then
-     * expects its flush to rewrite fewer pages. */
+    /* If this delete was not the first change of its revision, it was probably part of a range
+     * delete.  The neighbouring keys will then soon be removed from TABLE_DELETED too, and they
+     * share LMDB pages.  Tell the write buffer, so that it lowers its estimate of the pages that
+     * the next flush rewrites. */
     mvcc->tables.open.writes_adjacent_keys = tombstone.at.sub > 0;
     if (err == OK && slice_equal(row, position))
         buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
@@ -281,9 +285,9 @@ static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
     struct obsolete_change change = sweep_queue_pop(&mvcc->obsolete);
     struct slice position =
         position_encode((struct kv_position){ change.revision, change.sub }, buf);
-    /* Deleting a row frees its pages, and the next flush has to read each of them.  If the state
-     * does not fit into memory, those reads go to the disk, so a large row costs more of the time
-     * budget. */
+    /* Deleting a row frees its pages, and the next flush has to read each freed page.  If the state
+     * does not fit into memory, those reads go to the disk.  In that case, subtract a cost for each
+     * page from the time budget `work`. */
     uint64_t pages = mvcc->tables.store->exceeds_memory ? (uint64_t)change.size / PAGE_BYTES : 0;
     mvcc_spend(mvcc, work, WORK_SWEEP * (1 + pages));
     enum err err = change.is_tombstone ? forget_deleted(mvcc, position, work) : OK;
@@ -302,10 +306,12 @@ static void queue(struct mvcc *mvcc, struct kv_position at, size_t size, bool is
                                                                 size & INT32_MAX, is_tombstone });
 }
 
-/* Cleans up after the compacted change at the iterator `walk`.  The version that the change
- * replaced is queued for deletion, and so is the change itself if it is a tombstone.  Rows of
- * revision mvcc->horizon are kept, because a watch may start there.  The change's row in
- * TABLE_VERSIONS is deleted at once. */
+/* Cleans up after one compacted change, the one that the iterator `walk` points to.  Queues the
+ * version that this change replaced for deletion.  If the change is a delete, also queues the
+ * change itself.  Nothing from the revision mvcc->horizon is queued, because a watch may still
+ * start at that revision.
+ *
+ * The change's row in TABLE_VERSIONS is not queued, but deleted at once. */
 static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
 {
     unsigned char buf[VERSION_KEY_MAX];
@@ -313,8 +319,9 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
     if (!change_row_decode(walk->key, walk->row, &change))
         return ERR_CORRUPT;
     work_spend(work, WORK_SWEEP + walk->row.size / WORK_READ_BYTES);
-    /* The size of the replaced version is not known without reading it.  Versions of a key tend to
-     * be similar in size, so the size of this change serves as an estimate. */
+    /* Queue the version that this change replaced for deletion.  Its size is not known without
+     * reading it.  Versions of a key tend to be similar in size, so pass the size of this change as
+     * an estimate. */
     if (change.replaces && change.previous.revision < mvcc->horizon)
         queue(mvcc, change.previous, walk->row.size, false);
     bool goes_itself = change.version == 0 && change.at.revision < mvcc->horizon;

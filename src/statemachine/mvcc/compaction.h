@@ -1,8 +1,8 @@
-/* compaction.h - moves the compaction revision, and deletes the versions that this makes
- * unreadable.
+/* compaction.h - compacts the history up to a revision, and deletes the old key versions that can
+ * then no longer be read.
  *
- * That deletion is called the *sweep*.  It removes the versions that no read of revision
- * mvcc->horizon or later needs. */
+ * The deletion is called the *sweep*.  It keeps only the versions that are needed for reads at
+ * revision mvcc->horizon or later. */
 #ifndef STATEMACHINE_MVCC_COMPACTION_H
 #define STATEMACHINE_MVCC_COMPACTION_H
 
@@ -13,12 +13,12 @@
 #include <holdfast/kv.h>
 
 /* Makes `revision` the oldest revision that new reads may ask for, but deletes nothing yet.
- * Returns ERR_COMPACTED if it is not above the current compaction revision, and ERR_OUT_OF_RANGE if
- * it does not exist yet.  Any other error is a failure of the store. */
+ * Returns ERR_COMPACTED if `revision` is not above that of the previous compaction, and
+ * ERR_OUT_OF_RANGE if `revision` is in the future.  Any other error is a failure of the store. */
 MUST_CHECK enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision);
-/* Finds the latest revision to compact at.  The compaction must either keep at least `bytes` of
- * changes, or drop only revisions that are older than `time_ms`.  See statemachine_find_compaction
- * for details. */
+/* Finds the latest revision up to which the history may be compacted.  A revision qualifies if
+ * compacting there keeps at least `bytes` of changes.  It also qualifies if that drops only
+ * revisions from before the time `time_ms`.  See statemachine_find_compaction for details. */
 MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
                                          uint64_t *revision);
 /* Raises the latest revision to `revision` without changing any key, and compacts all history
@@ -31,13 +31,17 @@ MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out
  * later revision.  `revision` is capped at the compaction revision.  The previous sweep must have
  * finished. */
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
-/* Makes the sweep (the removal of compacted versions) visit the position `added`, even if the sweep
- * has already finished.  An import calls this after it has added a delete there, at the end of
- * revision `mvcc->horizon`.  Otherwise the deleted version would stay on disk until the next
- * compaction, which may never come in a full store. */
+/* Makes the sweep (the removal of compacted versions) visit the change at `added`, even if the
+ * sweep has already finished.  `added` must be at the end of revision `mvcc->horizon`, the last
+ * revision that the sweep covers.
+ *
+ * An import from etcd calls this after it has recorded a delete at `added`.  Without the call, the
+ * deleted version would stay on disk until the next compaction, which may never come in a full
+ * store. */
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
-/* Deletes compacted versions until the time budget `*work` is spent.  When none is left, sets
- * mvcc->swept to mvcc->horizon. */
+/* Deletes the old key versions that a compaction has made unreadable, until the time budget `*work`
+ * is spent.  When none is left, records that by setting `mvcc->swept` to the compaction's revision,
+ * `mvcc->horizon`. */
 MUST_CHECK enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work);
 
 #endif

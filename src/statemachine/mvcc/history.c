@@ -4,8 +4,9 @@
  * current at that revision.  Older rows are left out even if this node has not deleted them yet, so
  * all nodes give the same answer.
  *
- * For one key, the read follows the links from each change to the previous one.  For a prefix, it
- * scans the changes of all keys backward, and ends a page early if few of them match. */
+ * Each change links to the previous change of its key, so a read for one key follows those links.
+ * A read for a prefix must scan the changes of all keys backward.  It ends a page after examining a
+ * limited number of bytes, even if few of those changes matched. */
 #include "history.h"
 #include "rows.h"
 #include "tables.h"
@@ -102,9 +103,10 @@ static enum err visit(struct reading *reading, const struct walk *walk)
     if (row.at.revision <= mvcc->compacted) {
         enum err err =
             mvcc_find(mvcc, kv_view_at(mvcc->compacted), row.key, &current, reading->work);
-        /* This change is at or before the compaction revision.  Show it only if it was the key's
-         * current version at that revision.  Test the positions for equality, because an import
-         * from etcd can leave obsolete rows at later positions than the current version. */
+        /* This change is at or before the compaction revision.  Show it only if it is `current`,
+         * the version that the key had at that revision.  It is not enough that the change is no
+         * older than `current`, because an import from etcd can leave obsolete changes that sort
+         * after `current`. */
         if (err != OK || row.at.revision != current.row.at.revision ||
             row.at.sub != current.row.at.sub)
             return err == ERR_KEY_NOT_FOUND ? OK : err;

@@ -1,14 +1,15 @@
 /* ranges.c - lists or counts the keys of a range, as of a position in the history (a *view*).
  *
  * A list scans TABLE_KEYS, the index of the keys that exist now.  For a key that has changed since
- * the view, it looks up the older version.  If any key was deleted since the view, it also merges
- * in TABLE_DELETED.  A read of the present never does, so the consumed entries of a queue do not
- * slow down the search for its first entry.  Values are read only for the items that are returned.
+ * the view, it looks up the older version.  Values are read only for the items that are returned.
  *
- * A list skips two kinds of ranges without scanning them, by starting a new scan behind them.  One
- * is the keys that the client may not read.  The other is the rest of a *folder*: with the
- * delimiter "/", the keys "a/1", "a/2" and "b" are listed as "a/" and "b", and "a/2" is never
- * visited. */
+ * If any key was deleted since the view, the list also merges in the keys of TABLE_DELETED.  A list
+ * of the latest revision never needs that table.  So when keys are used as a queue, the deleted
+ * items do not slow down the search for the first remaining item.
+ *
+ * A list seeks past two kinds of keys instead of scanning them.  The first kind is keys that the
+ * client may not read.  The second is the remaining keys of a *folder*: with the delimiter "/", the
+ * keys "a/1", "a/2" and "b" are listed as "a/" and "b", and "a/2" is never visited. */
 #include "ranges.h"
 
 #include "rows.h"
@@ -102,9 +103,9 @@ void list_result_end_with_more(struct list_result *result)
  * after the query's prefix.  Returns an empty slice if the key has no such delimiter. */
 static struct slice folder_of(const struct listing *listing, struct slice key)
 {
-    /* The search for a multi-byte delimiter may compare it at every position of the key, so the
-     * cost grows with the key's length.  Each unit of the time budget pays for searching this many
-     * bytes. */
+    /* A search for a multi-byte delimiter may do a comparison at every byte of the key, so its cost
+     * grows with the key's length.  Searching this many bytes costs one unit of the listing's
+     * processor time budget (`listing->work`). */
     enum { SEARCHED_BYTES_PER_UNIT = 4 };
     const struct list_query *query = listing->query;
     struct slice delimiter = query->delimiter;
@@ -152,8 +153,8 @@ static enum err prefetch_values(struct listing *listing, struct slice key)
 {
     const struct list_query *query = listing->query;
     uint64_t n = listing->result->n;
-    /* A list with a pattern or a delimiter may skip most keys, so their values would not be
-     * needed. */
+    /* A list with a pattern or a delimiter may skip most keys, so prefetching their values would be
+     * wasted. */
     if (listing->pattern != NULL || query->delimiter.size > 0)
         return OK;
     if (query->limit >= n)
@@ -202,9 +203,9 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     return err;
 }
 
-/* Adds `key` to the page if it was put or deleted after the revision that is being listed.  A large
- * delete removes its keys gradually.  If the key is covered by such a delete, it counts as deleted
- * even before it is removed. */
+/* Adds `key` to the page if it was put or deleted after the revision that is being listed.
+ * Deleting a large range, or the keys of a lease, happens gradually.  A key that such a delete has
+ * yet to reach already counts as deleted. */
 static enum err add_if_changed(struct listing *listing, struct slice key,
                                const struct index_row *row)
 {
@@ -245,7 +246,8 @@ static bool matches(struct listing *listing, struct slice key)
 }
 
 /* Adds the current key of `walk` to the result, if the key exists at the listed revision and
- * matches the query.  `walk` is either listing->live or listing->deleted. */
+ * matches the query.  `walk` is one of the listing's two iterators: `live` for the keys that exist
+ * now, or `deleted` for the keys that have been deleted. */
 static enum err visit(struct listing *listing, const struct walk *walk)
 {
     struct version version = { .value = NO_ROW };
@@ -282,8 +284,10 @@ static enum err visit(struct listing *listing, const struct walk *walk)
 
 /* A list merges two scans: `live` over TABLE_KEYS, and `deleted` over TABLE_DELETED.  Returns a
  * negative number if the next key comes from `live`, and a positive number if it comes from
- * `deleted`.  Returns 0 if both scans are at the same key.  One of the two rows is then only a
- * tombstone in the write buffer. */
+ * `deleted`.
+ *
+ * Returns 0 if both scans are at the same key.  A key is never really in both tables.  So one of
+ * the two rows is then only a tombstone: the write buffer's record that this row was removed. */
 static int merge_order(const struct listing *listing)
 {
     if (listing->deleted.ended)
@@ -310,9 +314,10 @@ static enum err count_many(struct listing *listing)
     return err;
 }
 
-/* A list with a delimiter needs only one key to show that a folder such as "a/" exists.  If the
- * next deleted key and the next live key are in the same folder, try the live key first.  That may
- * save examining a long run of deleted keys. */
+/* A listing with a delimiter needs to find only one key in a folder such as "a/" to show that the
+ * folder exists.  The listing merges two sequences: the current (live) keys and the deleted keys.
+ * If the next key of both is in the same folder, try the live key first.  That may save examining a
+ * long run of deleted keys. */
 static enum err try_live_key_first(struct listing *listing)
 {
     struct slice folder = folder_of(listing, listing->deleted.key);
@@ -321,10 +326,10 @@ static enum err try_live_key_first(struct listing *listing)
     return is_in_folder ? visit(listing, &listing->live) : OK;
 }
 
-/* Merges the scan of the existing keys (`live`) with the scan of the deleted keys (`deleted`), and
- * visits the keys in the list's order.  Returns when the page is complete, when the time budget is
- * spent, or when the list skips a range of keys, so that the scans must be reopened after that
- * range. */
+/* Merges two scans, `live` over the existing keys and `deleted` over the deleted keys, and visits
+ * the keys in the order of the listing.  Returns when the page of results is complete, or when the
+ * time budget is spent.  It also returns when the listing skips a range of keys, because the scans
+ * must then be reopened after that range. */
 static enum err merge(struct listing *listing)
 {
     struct walk *live = &listing->live, *deleted = &listing->deleted;
@@ -386,8 +391,9 @@ static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_r
     return auth_narrow_to_readable(reader, range->backward, buf, &range->lower, &range->upper);
 }
 
-/* Opens cursors on the rest of the range, and lists its keys.  Returns when the page is complete,
- * when the time budget is spent, or when the listing has to skip ahead, which needs new cursors. */
+/* Opens cursors on the rest of the range, and lists its keys.  Returns when the page of results is
+ * complete, or when the budget `listing->work` is spent.  It also returns when the listing must
+ * skip ahead in the range, because that needs new cursors. */
 static enum err walk_rest(struct listing *listing)
 {
     unsigned char bufs[2][KEY_SIZE_MAX + 1];

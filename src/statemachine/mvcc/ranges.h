@@ -1,4 +1,5 @@
-/* ranges.h - lists or counts the keys of a range, at any position in the history. */
+/* ranges.h - lists or counts the keys of a range, as they are now or as they were at an earlier
+ * point in the change history. */
 #ifndef STATEMACHINE_MVCC_RANGES_H
 #define STATEMACHINE_MVCC_RANGES_H
 
@@ -9,10 +10,12 @@
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
-/* Lists or counts the keys that `query` selects, as they were at the position `view` in the
- * history.  Stops when the time budget `*work` is spent, so call it again until `result->complete`
- * is set.  It is called by statemachine_list for clients' list requests, and by transactions for
- * each range that they use. */
+/* Lists or counts the keys that `query` selects, as they were at the point `view` in the history (a
+ * revision, and a change within that revision).  Stops when the time budget `*work` is spent, so
+ * call it again until `result->complete` is set.
+ *
+ * statemachine_list calls this function for clients' list requests.  Transactions call it for each
+ * key range that they use. */
 MUST_CHECK enum err mvcc_list(struct mvcc *mvcc, struct kv_position view,
                               const struct list_query *query, struct list_result *result,
                               uint64_t *work);

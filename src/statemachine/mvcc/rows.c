@@ -1,7 +1,7 @@
 /* rows.c - encodes and decodes the rows of the tables that hold the keys and their history.
  *
- * Positions, and numbers in the keys of rows, are big-endian, so that they sort as bytes.  All
- * other numbers are little-endian. */
+ * Numbers in a row's key are big-endian, so that they sort correctly as bytes.  A position in the
+ * history (struct kv_position) is always big-endian too.  All other numbers are little-endian. */
 #include "rows.h"
 
 #include <holdfast/arithmetic.h>
@@ -9,10 +9,14 @@
 #include <holdfast/state_store.h>
 
 enum {
-    /* The row of a key without a lease omits the 8-byte lease id. */
+    /* The smallest size of a key's row in TABLE_KEYS.  If the key has no lease, the row omits the
+     * 8-byte lease id. */
     INDEX_ROW_MIN = INDEX_ROW_MAX - 8,
-    /* Every change begins with its flags (1 byte), the size of its key (2), its time (8) and its
-     * `offset` (8), which is the total size of all earlier changes. */
+    /* Every change row begins with these fields:
+     *   1 byte    flags
+     *   2 bytes   the size of the key
+     *   8 bytes   the time of the change
+     *   8 bytes   `offset`, the total size of all earlier changes */
     CHANGE_HEAD_SIZE = 19,
     /* The change is a put, so its row includes the key's create revision and version. */
     FLAG_PUT = 1 << 0,
@@ -196,8 +200,8 @@ static uint64_t put_charge(size_t key_size, size_t value_size, bool creates, boo
                       state_row_charge(TABLE_VERSIONS, 2 + key_size + POSITION_SIZE, 0);
     if (creates)
         charge += state_row_charge(TABLE_KEYS, key_size, INDEX_ROW_MAX) + delete_charge(key_size);
-    /* Besides the row that attaches the key to its lease, count a row for the lease itself.  A put
-     * with a time to live creates a new lease. */
+    /* Count the row that attaches the key to its lease.  Also count a row for the lease itself,
+     * because a put with a time to live creates a new lease. */
     if (has_lease)
         charge += state_row_charge(TABLE_LEASE_KEYS, LEASE_ID_SIZE + key_size, 0) +
                   state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);

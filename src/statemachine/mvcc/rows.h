@@ -43,7 +43,7 @@ struct change_row {
     struct kv_position previous;
     /* True if the key existed before this change, so `previous` is a put and not a delete. */
     bool replaces;
-    uint64_t time_ms; /* The wall-clock time of the change's revision. */
+    uint64_t time_ms; /* The wall-clock time at which this change was made. */
     /* The total size (change_row_weight) of all earlier changes of all keys.  The difference
      * between two offsets is the size of the history between them. */
     uint64_t offset;
@@ -66,9 +66,10 @@ uint64_t change_row_weight(const struct change_row *change);
 enum { VERSION_KEY_MAX = 2 + KEY_SIZE_MAX + POSITION_SIZE };
 struct slice version_key(struct slice key, struct kv_position at,
                          unsigned char out[VERSION_KEY_MAX]);
-/* TABLE_VERSIONS indexes every 32nd version of a key, and every put that recreates a deleted key.
- * A read of an old revision finds the nearest indexed change with one search.  From there it
- * follows at most this many links, each from one change to the previous one. */
+/* Each change to a key links to the key's previous change.  So that a read of an old revision need
+ * not follow the whole chain, TABLE_VERSIONS indexes every 32nd version of a key, and every put
+ * that recreates a deleted key.  The read finds the nearest indexed change with one search, and
+ * then follows at most this many links. */
 enum { VERSION_STRIDE = 32 };
 /* Returns true if `change` is one of the changes that have a row in TABLE_VERSIONS. */
 bool change_row_is_indexed(const struct change_row *change);
@@ -80,8 +81,8 @@ bool change_row_is_indexed(const struct change_row *change);
 
 enum { LEASE_ID_SIZE = 8, LEASE_ROW_SIZE = 49 };
 
-/* Returns the most bytes that deleting a key can add to the state's file.  The put that creates the
- * key is charged this amount in advance, so that a delete never fails for lack of space. */
+/* Returns the most bytes that deleting a key can add to the state's file.  This space is reserved
+ * in advance, by the put that creates the key, so that a delete never fails for lack of space. */
 uint64_t delete_charge(size_t key_size);
 /* Returns the most bytes that a put can add to the state's file.  Returns 0 for a delete, because
  * the space for the delete was already counted when the key was created. */
@@ -90,7 +91,8 @@ uint64_t change_row_charge(const struct change_row *change);
  * with an ordinary put.  An imported row goes into the middle of TABLE_REVISIONS, where page splits
  * leave pages half empty. */
 uint64_t load_surcharge(size_t key_size, size_t value_size);
-/* Returns how many bytes a key and its value count toward the quota, or 0 if `row` is NULL. */
+/* Returns how many bytes a key and its value count toward the quota.  `row` holds the key's
+ * metadata.  Returns 0 if `row` is NULL, which means that the key does not exist. */
 uint64_t key_data_bytes(size_t key_size, const struct index_row *row);
 
 /* The space that planned changes will need.  `charge` is the most that they can add to the state's

@@ -135,9 +135,9 @@ static enum err take_store(struct walk *walk, enum err err)
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-/* Compares the positions of the store and the two write buffers, and makes the key that comes first
- * the walk's current key.  These layers are visited from oldest to newest, so for equal keys the
- * newest row wins. */
+/* Looks at the next key in the store and in each of the two write buffers, and makes whichever
+ * comes first the walk's current key.  The store is examined first and the newest buffer last, so
+ * if several of them have that key, the newest row wins. */
 static void choose_current(struct walk *walk)
 {
     walk->sources = walk->store_has ? IN_STORE : 0;

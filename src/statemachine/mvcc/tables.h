@@ -48,9 +48,10 @@ MUST_CHECK enum err tables_get(struct tables *tables, enum state_table table, st
  * returning to the event loop, because LMDB cannot reuse pages while a reader may need them. */
 void tables_end_read(struct tables *tables);
 
-/* The store copies each large row that is read to the heap, and keeps the copy until the read
- * transaction ends.  A loop that reads an unbounded number of rows must free the copies earlier.
- * It calls tables_mark before reading, and then passes the result to tables_release. */
+/* Returns how many large rows the store has copied to the heap so far.  Reading a large row makes
+ * such a copy, which normally lives until the read transaction ends.  A loop over an unbounded
+ * number of rows must free the copies sooner.  For that, call this function before reading, and
+ * pass its result to tables_release afterwards. */
 static inline size_t tables_mark(const struct tables *tables)
 {
     return tables->store->copies;
@@ -100,8 +101,8 @@ struct walk {
     bool ended;
     /* The current key and its row.  They are not valid once `ended` is set. */
     struct slice key, row;
-    /* True if the current key is marked as deleted in a write buffer, so it has no row.  The walk
-     * stops at such keys too, so that the caller can pause within a long run of them. */
+    /* True if a write buffer marks the current key as deleted, so the key has no row.  The iterator
+     * does not skip deleted keys, so that the caller can pause within a long run of them. */
     bool is_tombstone;
 
     /* Only tables.c uses the remaining fields, except that callers may read `table` and `range`. */
@@ -113,8 +114,8 @@ struct walk {
      * that is being flushed.  An element is NULL if its buffer has no further key in the range. */
     struct buffer_node *nodes[2];
     struct state_cursor *cursor;
-    /* True if the store's cursor is on a row in the range, which `store_key` and `store_row`
-     * hold. */
+    /* True if the store's cursor is on a row within the range.  `store_key` and `store_row` then
+     * hold that row. */
     bool store_has;
     struct slice store_key, store_row;
     /* Says which layers have a row at `key`: bit 0 for the write buffer that takes new writes, bit
@@ -132,9 +133,10 @@ MUST_CHECK enum err walk_next(struct walk *walk);
  * direction. */
 MUST_CHECK enum err walk_jump(struct walk *walk, struct slice key);
 MUST_CHECK enum err walk_skip_tombstones(struct walk *walk);
-/* Advances a forward walk by at most *n existing keys, and sets *n to the number of keys skipped.
- * This counts keys much faster than walk_next.  The walk stops before the next key that is in a
- * write buffer, and so may not advance at all.  The walk must have `keys_only` set. */
+/* Advances the iterator `walk` by at most *n existing keys, and sets *n to the number of keys
+ * skipped.  This counts keys much faster than walk_next.  It skips only keys in the store, and
+ * stops before the next key that is in a write buffer, so it may not advance at all.  The iterator
+ * must run forward, and must have `keys_only` set. */
 MUST_CHECK enum err walk_skip_keys(struct walk *walk, uint64_t *n);
 void walk_close(struct walk *walk);
 

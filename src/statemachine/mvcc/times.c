@@ -1,8 +1,10 @@
-/* times.c - finds the wall-clock time of a revision, and the revision that was current at a time.
+/* times.c - finds the wall-clock time of a revision, and finds the revision that was current at a
+ * given time.
  *
- * Each change stores the time of its revision.  That is the time stamp of its log entry, or the
- * time of the previous revision if that is later.  So times never go backward, whatever the
- * leaders' clocks did, and a binary search over the revisions can find a time. */
+ * Each change stores the time of its revision.  A revision normally takes the time stamp of its
+ * Raft log entry.  But if the previous revision has a later time, the new revision keeps that later
+ * time.  So times never go backward, even if a leader's clock did, and a binary search over the
+ * revisions can find a given time. */
 #include "times.h"
 
 #include "rows.h"
@@ -12,9 +14,12 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/kv.h>
 
-/* The time of a new revision is never earlier than that of the previous revision, unless the
- * previous revision is compacted.  The exception lets an operator recover from a leader whose clock
- * was far ahead: once the whole history is compacted, new revisions get correct times again. */
+/* Sets the time for a new revision to `entry_ms`, the time stamp of its log entry, but not earlier
+ * than the time of the previous revision.
+ *
+ * That lower bound does not apply if the previous revision is compacted.  So if a leader's clock
+ * was far ahead, an operator can compact the whole history, and new revisions then get correct
+ * times again. */
 void mvcc_set_time(struct mvcc *mvcc, uint64_t entry_ms)
 {
     uint64_t earliest_ms = mvcc->revision > mvcc->compacted ? mvcc->revision_ms : 0;

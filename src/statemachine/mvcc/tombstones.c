@@ -1,10 +1,12 @@
 /* tombstones.c - moves a scan past tombstones: deleted keys that are still in the write buffer.
  *
- * A transaction may read only a limited amount.  Tombstones must not count toward that limit,
- * because their number depends on when each node last flushed, and all nodes must get the same
- * result.  With no limit on them, skipping tombstones has to be cheap.  So a long run of tombstones
- * is scanned once and then remembered as an empty range, which later scans jump over
- * (key_gaps.h). */
+ * A transaction fails if it reads too much, and it must get the same result on all nodes.  But the
+ * number of tombstones depends on when each node last flushed, so tombstones must not count toward
+ * the read limit.
+ *
+ * A scan may therefore meet any number of tombstones, and skipping them has to be cheap.  A long
+ * run of tombstones is scanned once and then remembered as an empty range, which later scans jump
+ * over (key_gaps.h). */
 #include "tombstones.h"
 
 #include "key_gaps.h"
@@ -13,9 +15,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/slice.h>
 
-/* A run of deleted keys is recorded as a gap, which later scans jump over, only if stepping through
- * the run took at least as long as one lookup.  The jump itself costs a lookup, so it would not pay
- * for a shorter run. */
+/* A scan may record a run of deleted keys as a gap, which later scans jump over.  The jump costs
+ * one lookup, so a run is recorded only if stepping through it cost at least that much. */
 enum { GAP_WORK_MIN = WORK_LOOKUP };
 
 /* Moves `walk` past the deleted key that it is on.  If that key lies in a range that `gaps` records

@@ -9,9 +9,9 @@
 
 #include <stdint.h>
 
-/* Advances `walk` past the keys that the write buffer marks as deleted, to the next row that
- * exists. The walk must go forward over TABLE_KEYS or TABLE_LEASE_KEYS.  If the time budget `*work`
- * runs out first, the walk stays on a deleted key. */
+/* Advances the iterator `walk` to the next row that exists, past the keys that the write buffer
+ * marks as deleted.  The iterator must go forward over TABLE_KEYS or TABLE_LEASE_KEYS.  If the time
+ * budget `*work` runs out first, the iterator stays on a deleted key. */
 MUST_CHECK enum err mvcc_pass_tombstones(struct mvcc *mvcc, struct walk *walk, uint64_t *work);
 
 #endif

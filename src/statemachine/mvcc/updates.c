@@ -1,9 +1,11 @@
 /* updates.c - appends the changes of the next revision, and rolls them back if the revision fails.
  *
- * A put appends one row with the value to TABLE_REVISIONS, and makes the key's small row in
- * TABLE_KEYS point to it.  The old value stays where it is, and is neither read nor copied.  A
- * rollback removes the appended row, and rebuilds the row in TABLE_KEYS from the previous
- * change. */
+ * A put appends one row with the new value to TABLE_REVISIONS.  Each key also has a small row in
+ * TABLE_KEYS, which the put makes point to the appended row.  The old value stays where it is, and
+ * is neither read nor copied.
+ *
+ * A rollback removes the appended row, and rebuilds the key's row in TABLE_KEYS from the key's
+ * previous change. */
 #include "updates.h"
 
 #include "compaction.h"
@@ -32,8 +34,8 @@ static void spend_work(const struct change_row *change, uint64_t *work)
 
 /* ---- the indexes TABLE_KEYS and TABLE_DELETED */
 
-/* Replaces the row `before` of `key` in TABLE_KEYS by `after`, and updates the totals that depend
- * on the existing keys.  A NULL row means that the key does not exist. */
+/* Replaces the row `before` of `key` in TABLE_KEYS by `after`, and updates the totals in `mvcc`,
+ * such as the number of keys.  A NULL row means that the key does not exist. */
 static void set_live(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                      const struct index_row *after)
 {
@@ -57,8 +59,8 @@ static void add_deleted(struct mvcc *mvcc, struct slice key, struct kv_position 
                     buffer_put(&mvcc->tables.open, TABLE_DELETED, key, POSITION_SIZE, true));
 }
 
-/* If `key` is in TABLE_DELETED, removes it from there, and sets *tombstone to the position of the
- * change that deleted the key.  Otherwise leaves *tombstone as it is. */
+/* If `key` is in TABLE_DELETED, removes it from there, and sets *tombstone to the revision and
+ * number of the change that deleted the key.  Otherwise leaves *tombstone as it is. */
 static enum err take_deleted(struct mvcc *mvcc, struct slice key, struct kv_position *tombstone)
 {
     struct slice row;
@@ -80,9 +82,9 @@ static struct index_row index_row_of(const struct change_row *change)
 
 /* ---- puts and deletes */
 
-/* Returns a checksum of one put, which is added to `mvcc->puts_sum`.  By comparing that sum, nodes
- * detect differences not only in current values, but also in old versions that can still be
- * read. */
+/* Returns a checksum of one put.  `mvcc->puts_sum` adds up these checksums for all puts ever made.
+ * By comparing that sum, nodes detect differences in old versions of keys, and not only in current
+ * values. */
 static uint64_t put_checksum(struct slice key, const struct index_row *row)
 {
     return checksum(row->value_checksum + row->at.revision + row->lease, key);
@@ -179,9 +181,9 @@ enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
     return OK;
 }
 
-/* The delete that this function inserts into the history is invisible to reads.  It is needed
- * because compaction finds an old version only through the change that replaced it, so the key's
- * value would otherwise stay forever. */
+/* Inserts a delete of the key into the history, although no read will ever see that delete.
+ * Compaction finds an old version of a key only through the change that replaced it.  Without the
+ * delete, the key's value would stay in the store forever. */
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work)
 {
@@ -195,8 +197,9 @@ void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *be
 
 /* ---- rolling back */
 
-/* Helps to roll back the put `change`.  If the put recreated a deleted key, this function adds the
- * key back to TABLE_DELETED, unless compaction has meanwhile removed the key's tombstone. */
+/* Call when rolling back the put `change`.  If the put recreated a deleted key, this function adds
+ * the key back to TABLE_DELETED.  It does not if a compaction has meanwhile removed the record of
+ * the delete. */
 static enum err restore_deleted(struct mvcc *mvcc, const struct change_row *change)
 {
     unsigned char buf[POSITION_SIZE];

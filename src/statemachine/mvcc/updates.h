@@ -39,15 +39,17 @@ void mvcc_publish_lease_end(struct mvcc *mvcc, uint64_t lease);
 /* Completes the uncommitted revision, so that reads see it.  If no key was changed, no revision is
  * created. */
 void mvcc_commit(struct mvcc *mvcc);
-/* Inserts a key that is imported from etcd, and makes no new revision.  The change is stored under
- * the key's original revision, `item->revision`, which must not be in the future.  The key must not
- * exist, and the whole history must be compacted (mvcc_jump).  `sub` becomes the change's sequence
- * number within its revision, and must be higher than that of any change so far. */
+/* Inserts a key that is imported from etcd, without making a new revision.  The key must not exist
+ * yet, and the whole history must have been compacted with mvcc_jump.
+ *
+ * The change is stored under the key's original revision, `item->revision`, which must not exceed
+ * the latest revision.  `sub` is the change's sequence number within that revision.  It must be
+ * higher than the `sub` of every earlier change. */
 MUST_CHECK enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
                               struct index_row *after, uint64_t *work);
 /* Removes a key during an import from etcd, without making a new revision.  `before` is the key's
- * row in TABLE_KEYS.  As for mvcc_load, the whole history must be compacted, and `sub` must be
- * higher than that of any change so far. */
+ * row in TABLE_KEYS.  The whole history must be compacted (mvcc_jump).  `sub` becomes the delete's
+ * sequence number within its revision, and must be higher than that of any change so far. */
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work);
 void mvcc_fini(struct mvcc *mvcc);

@@ -1,11 +1,12 @@
-/* versions.c - finds the version that a key had at a given position in the history.  The code calls
- * that position the *view*.
+/* versions.c - finds the version that a key had at a given point in the history of changes.  That
+ * point is a revision and a change number within the revision.  The code calls it the *view*.
  *
- * The search starts at the key's latest change, which TABLE_KEYS or TABLE_DELETED points to.  It
- * follows the links to earlier changes of that key until it reaches a change before the view.  So
- * its cost does not depend on changes to other keys.  If the key itself has changed often, one
- * lookup in TABLE_VERSIONS skips ahead, so that at most VERSION_STRIDE links remain to be
- * followed. */
+ * Each change of a key links to the key's previous change.  The search starts at the key's latest
+ * change, which TABLE_KEYS or TABLE_DELETED points to.  It follows the links until it reaches a
+ * change before the view.  So the cost of the search does not depend on changes to other keys.
+ *
+ * If the key itself has changed often, one lookup in TABLE_VERSIONS skips most of the links, so
+ * that at most VERSION_STRIDE remain to be followed. */
 #include "versions.h"
 
 #include "work.h"
@@ -116,9 +117,12 @@ enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range, struct
     return err;
 }
 
-/* Speeds up a search backward through a long history of `key`.  TABLE_VERSIONS lists some of the
- * key's changes.  This function moves *at back to the oldest listed change at or after the position
- * `view`.  If no listed change lies between `view` and *at, it leaves *at unchanged. */
+/* Speeds up a search backward through a long history of `key`.  The search is now at the change
+ * *at, and is looking for the key's version as of the earlier point `view`.
+ *
+ * TABLE_VERSIONS is a sparse index of the key's changes.  This function moves *at back to the
+ * oldest indexed change at or after `view`.  If no indexed change lies between `view` and *at, it
+ * leaves *at unchanged. */
 static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct kv_position *at, uint64_t *work)
 {
@@ -140,9 +144,9 @@ static enum err take_shortcut(struct mvcc *mvcc, struct kv_position view, struct
     return err;
 }
 
-/* Each change of a key links to the key's previous change.  This function follows those links from
- * *link, until *link refers to a change of `key` that lies before the position `view` in the
- * history.  If there is no such change, link->at.revision becomes 0. */
+/* Moves *link back to the latest change of `key` that lies before `view`, a position in the
+ * history.  It gets there by following the link from each change to the key's previous change.  If
+ * the key has no change before `view`, link->at.revision becomes 0. */
 static enum err rewind_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                             struct change_link *link, uint64_t *work)
 {

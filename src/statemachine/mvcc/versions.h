@@ -1,6 +1,7 @@
-/* versions.h - finds the version of a key at a given position in the history.
+/* versions.h - finds the version that a key had at a given point in the store's history.
  *
- * The parameter `view` is that position.  A read at `view` sees all changes before it (kv.h). */
+ * The parameter `view` names that point by a revision and the number of a change within that
+ * revision (struct kv_position in kv.h).  A read at `view` sees all changes before that point. */
 #ifndef STATEMACHINE_MVCC_VERSIONS_H
 #define STATEMACHINE_MVCC_VERSIONS_H
 
@@ -12,20 +13,22 @@
 #include <holdfast/kv.h>
 #include <holdfast/slice.h>
 
-/* One version of a key.  `row.value_checksum` is set only if this is the key's latest version. */
+/* One version of a key.  `row` holds its metadata.  `row.value_checksum` is set only if this is the
+ * key's latest version. */
 struct version {
     struct index_row row;
     /* `value.data` is NULL until the value has been read, as by mvcc_read_value. */
     struct slice value;
 };
 
-/* Finds the version of `key` that is current at `view`, a position in the history.  Returns
- * ERR_KEY_NOT_FOUND if the key does not exist at that position.  Call mvcc_read_value to get the
- * value. */
+/* Finds the version of `key` that was current at `view`, a revision and an index within that
+ * revision.  Returns ERR_KEY_NOT_FOUND if the key did not exist at that point.  Call
+ * mvcc_read_value to get the value. */
 MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct version *out, uint64_t *work);
-/* Like mvcc_find, but starts at the change of `key` at position `from`, and follows the key's
- * changes backward.  If the change at `from` is a put, `from` must not be earlier than `view`. */
+/* Like mvcc_find, but the search starts at a known change of `key`, the one at the position `from`,
+ * and goes back through the key's earlier changes.  If `from` lies before `view`, the function
+ * assumes that this change is a delete, so the caller must not pass a put in that case. */
 MUST_CHECK enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                      struct kv_position from, struct version *out, uint64_t *work);
 /* Refers to one change of a key, which is a put or a delete.  If `at.revision` is 0, no change is
@@ -34,11 +37,11 @@ struct change_link {
     struct kv_position at;
     bool is_put;
 };
-/* Finds the last change of `key` before the position `view`, even if that change is a delete.  If
- * it is a delete before mvcc->horizon, compaction may have removed its row.
+/* Finds the last change of `key`, put or delete, before the position `view` in the history.  If
+ * that change is a delete older than mvcc->horizon, compaction may have removed the change's row.
  *
- * A large delete runs in steps.  mvcc_find already hides the keys that such a delete has not
- * reached yet, but this function does not. */
+ * A delete of many keys runs in steps.  Until the delete reaches a key, this function reports the
+ * key's previous change, whereas mvcc_find already treats the key as deleted. */
 MUST_CHECK enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                    struct change_link *out, uint64_t *work);
 /* Sets version->value, unless it is set already.  The value points into the store or the write
@@ -50,16 +53,17 @@ MUST_CHECK enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct 
  * probably will too.  Does nothing if the state fits into memory. */
 MUST_CHECK enum err mvcc_prefetch_values(struct mvcc *mvcc, struct walk_range range,
                                          struct slice after, uint64_t n, uint64_t *work);
-/* Reads the change at position `at`.  Returns ERR_CORRUPT if there is none, or if `key` is not
- * empty and the change belongs to another key. */
+/* Reads the change at `at`, which is a revision and a change number within it.  Returns ERR_CORRUPT
+ * if there is no change there, or if `key` is not empty and the change belongs to another key. */
 MUST_CHECK enum err mvcc_read_change(struct mvcc *mvcc, struct kv_position at, struct slice key,
                                      struct change_row *out, uint64_t *work);
 struct version version_of(const struct change_row *change);
 struct kv_item version_item(struct slice key, const struct version *version, bool with_value);
 
-/* A large delete becomes visible before all of its keys are removed (mvcc_publish_range_delete and
- * mvcc_publish_lease_end).  These two functions return true if a read at the position `view` must
- * treat a key as deleted for that reason. */
+/* The deletion of a large range, or of a lease's keys, takes effect for readers before all of the
+ * keys are actually removed (mvcc_publish_range_delete and mvcc_publish_lease_end).  These two
+ * functions return true if a read must treat a key as deleted for that reason.  `view` is the point
+ * in the history at which the read takes place. */
 bool mvcc_is_in_deleting_range(const struct mvcc *mvcc, struct kv_position view, struct slice key);
 bool mvcc_has_ending_lease(const struct mvcc *mvcc, struct kv_position view,
                            const struct index_row *row);

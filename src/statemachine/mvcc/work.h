@@ -20,7 +20,7 @@ enum {
     WORK_CHANGE = 4,  /* The cost of stepping to the next row of TABLE_REVISIONS and decoding it. */
     WORK_LOOKUP = 16, /* The cost of one search for a key in a table. */
     WORK_PERMISSION = 8,   /* The cost of finding a key in a client's permissions. */
-    WORK_READ_BYTES = 256, /* The cost of verifying and copying this many bytes is 1. */
+    WORK_READ_BYTES = 256, /* One unit of work verifies and copies this many bytes. */
     WORK_MATCH_STEPS = 16, /* The cost of this many steps of pattern_matches is 1. */
     /* The store splits a key into segments of KEY_SEGMENT_SIZE bytes.  This is the extra cost of
      * each segment after the first. */
@@ -45,8 +45,9 @@ static inline void work_spend(uint64_t *work, uint64_t amount)
     *work -= amount < *work ? amount : *work;
 }
 
-/* Returns the total cost of the two parts of the store's reads that callers cannot predict: waiting
- * for the disk, and verifying the segments of long keys.  The unit is about 50 ns. */
+/* Returns the total time that the store's reads have so far spent on two things that callers cannot
+ * predict: waiting for the disk, and verifying the segments of long keys.  The unit is about 50
+ * ns. */
 static inline uint64_t store_work(const struct state_store *store)
 {
     return WORK_PER_US * store->waited_us + WORK_LOOKUP * store->verified_segments;

@@ -24,8 +24,8 @@ enum {
     /* LMDB stores a row above this size in overflow pages of its own.  Deleting the row frees those
      * pages without rewriting them. */
     INLINE_ROW_MAX = 2048,
-    /* Two changes whose revisions differ by at most this much probably lie in the same LMDB
-     * page. */
+    /* Two rows of TABLE_REVISIONS probably lie in the same LMDB page if their revisions differ by
+     * at most this much. */
     NEIGHBOUR_REVISIONS = 4,
 };
 
@@ -80,9 +80,10 @@ struct place {
     int order;
 };
 
-/* Tries to find the place of `probe` at or next to `finger`, the node where the previous search
- * ended.  Returns false if the key lies further away.  This often saves a search from the root,
- * because a write usually follows a read of the same key, and scans go in ascending order. */
+/* Searches for the key of `probe` only at `finger` and its neighbours.  `finger` is the node where
+ * the previous search ended.  Returns false if the key lies further away.  This often saves a
+ * search from the root, because a write usually follows a read of the same key, and scans go in
+ * ascending order. */
 static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *probe,
                           struct place *out)
 {
@@ -166,9 +167,10 @@ static void account(struct write_buffer *buffer, enum state_table table,
     uint64_t segments = 1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE;
     if (!is_appended)
         buffer->segments += (uint64_t)sign * segments;
-    /* For TABLE_REVISIONS, state_row_charge estimates a row's disk space on the assumption that the
-     * row is appended.  A row in the middle of that table can split a page, so estimate it like a
-     * row of TABLE_KEYS. */
+    /* `charge` estimates the disk space that the rows will take.  For TABLE_REVISIONS,
+     * state_row_charge assumes that a row is appended at the end of the table.  A row inserted in
+     * the middle can split a page and take more space, so estimate that row as if it were in
+     * TABLE_KEYS. */
     enum state_table charged_as = table == TABLE_REVISIONS && !is_appended ? TABLE_KEYS : table;
     if (!node->tombstone)
         buffer->charge +=
@@ -178,7 +180,8 @@ static void account(struct write_buffer *buffer, enum state_table table,
 }
 
 /* Returns true if the buffer has another row of TABLE_REVISIONS that probably lies in the same LMDB
- * page as `node`.  In that table, head[0] is the revision. */
+ * page as `node`.  The keys of that table begin with the revision, so head[0], the key's first 8
+ * bytes, is the revision. */
 static bool has_neighbour(struct buffer_node *node)
 {
     const struct buffer_node *before = buffer_step(node, true), *after = buffer_step(node, false);
@@ -186,9 +189,9 @@ static bool has_neighbour(struct buffer_node *node)
            (after != NULL && after->head[0] - node->head[0] <= NEIGHBOUR_REVISIONS);
 }
 
-/* Estimates how much of an existing LMDB page a flush must rewrite for `node`.  A result of
- * PAGE_SHARES means a whole page.  A row that is appended to TABLE_REVISIONS goes into a new page,
- * so its result is 0. */
+/* Estimates how much of an existing LMDB page a flush must rewrite for the buffered row `node`.
+ * The unit is 1/PAGE_SHARES of a page.  A row that is appended to TABLE_REVISIONS goes into a new
+ * page, so its result is 0. */
 static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table table,
                              struct buffer_node *node)
 {

@@ -25,8 +25,8 @@ struct buffer_node {
     /* The first bytes of the key, as big-endian numbers padded with zeros.  Comparing these numbers
      * decides most comparisons of keys. */
     uint64_t head[BUFFER_HEAD];
-    /* Points into `bytes`.  In a temporary node that is made for a search, it points to the
-     * caller's key. */
+    /* The row's key, which is stored in `bytes`.  A temporary node that is built only for a search
+     * points to the caller's key instead. */
     const unsigned char *key;
     uint16_t key_size;
     /* An estimate of how much of an existing LMDB page a flush must rewrite for this row, in
@@ -55,8 +55,9 @@ struct buffer_table {
 struct write_buffer {
     struct buffer_table tables[STATE_TABLES];
     size_t n;
-    /* These totals measure the buffer's memory and the size of its flush.  buffer_usage_of copies
-     * them to the fields of the same names in struct buffer_usage (statemachine.h). */
+    /* Running totals of the buffer's memory, and of what its flush will write.  They are documented
+     * at the fields of the same names in struct buffer_usage (statemachine.h), to which
+     * buffer_usage_of copies them. */
     uint64_t bytes, appended_bytes, charge, segments, freed_bytes;
     /* Estimates of how many LMDB pages a flush rewrites, in sixteenths of a page.  The first field
      * is for TABLE_REVISIONS, and the second for all other tables. */

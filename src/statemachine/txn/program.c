@@ -7,10 +7,11 @@
  *   2. Some programs get a trial run, which is rolled back (see needs_trial).
  *   3. The remaining operations are applied.
  *
- * Guards must see the state from before the program, so they all run before the first change.  A
- * guard that ran later would have to read an old revision, and would step over deleted keys.  Each
- * node purges deleted keys at its own time.  The cost of the read would thus differ between nodes,
- * and could not count toward the limit on a program's reads. */
+ * Guards must see the state from before the program, so they all run before the first change.
+ *
+ * Running a guard later, against the old revision, would not work.  A program fails if it reads too
+ * much, so the cost of each read must be the same on all nodes.  But a read of an old revision
+ * steps over deleted keys, and each node purges those at its own time. */
 #include "program.h"
 
 #include "../lease/lease_store.h"
@@ -61,9 +62,9 @@ size_t program_run_bytes(const struct program_run *run)
     return run->values.size + run->page.items.size;
 }
 
-/* Returns the limit on the reads of a transaction whose log entry is not marked as expensive.  The
- * limit is in units of work, which estimate processor time.  It covers reading one full page of a
- * key listing, plus an allowance for each operation and its value. */
+/* Returns how much reading a transaction may do if its log entry is not marked as expensive.  The
+ * result is in units of work, which estimate processor time.  It is enough to list one full page of
+ * keys, plus an allowance for each operation and its value. */
 static int64_t ordinary_read_max(const struct command *command)
 {
     enum { FIXED = PAGE_BYTES_MAX / WORK_READ_BYTES, PER_OP = 1 + WORK_ITEM + WORK_LOOKUP };
@@ -115,7 +116,7 @@ static bool can_fail(const struct kv_op *op)
     return !is_branch(op->type) && !is_plain_delete;
 }
 
-/* Returns true if the transaction needs a trial run before it is applied.
+/* Returns true if the transaction needs a trial run, which finds out cheaply whether it would fail.
  *
  * Deleting a million keys and then rolling back would hold up all other writes for seconds, and a
  * client could repeat that at will.  So a transaction that can still fail after a range delete gets
@@ -167,9 +168,9 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work };
-    /* The first pass over the operations has evaluated the guards (the conditions), and has marked
-     * the operations that they skip as KV_SKIP.  Later passes run neither the guards nor the
-     * skipped operations. */
+    /* A transaction may run in several passes.  The first pass evaluates the guards (the
+     * conditions), and marks the operations that the guards skip as KV_SKIP.  Later passes run
+     * neither the guards nor the skipped operations. */
     if (run->has_run_guards && is_branch(step.result->type)) {
         run->next++;
         return OK;
@@ -223,9 +224,10 @@ enum err program_roll_back(struct statemachine *sm, uint64_t *work)
     return err;
 }
 
-/* Returns the cost class that the transaction needs in order to get past the operation that failed
- * with ERR_TOO_LARGE.  If that class differs from run->cost, the leader proposes the transaction
- * again as an expensive write. */
+/* Call after an operation has failed with ERR_TOO_LARGE.  Each transaction runs in a cost class,
+ * which limits how much it may read and return.  Returns the class that this transaction needs to
+ * get past the failed operation.  If that class differs from `run->cost`, the leader proposes the
+ * transaction again in that class. */
 static enum write_cost needed_cost(const struct program_run *run)
 {
     enum kv_op_type type = run->outcome.results[run->next].type;

@@ -26,7 +26,8 @@ enum { STEP_LIST_BYTES = 16 * 1024 };
 
 /* The progress of one transaction, which is kept between the calls of program_continue. */
 struct program_run {
-    /* Says whether the log entry allows expensive reads or large results.  The caller sets it. */
+    /* The cost class of the transaction's log entry.  It says whether the transaction may make
+     * expensive reads or return large results.  The caller sets it. */
     enum write_cost cost;
     /* The latest revision when the transaction began, or 0 if no transaction is in progress. */
     uint64_t revision;
@@ -37,11 +38,12 @@ struct program_run {
     /* The disk space that a revert will need.  The revert computes this total before it changes any
      * key. */
     struct growth growth;
-    /* False during the first pass over the operations, which evaluates only the conditions
-     * (guards).  Afterwards, outcome.results shows which operations the guards have skipped. */
+    /* The first pass over the operations only evaluates their guards (conditions).  True once that
+     * pass is over.  The operations that the guards exclude are then marked KV_SKIP in
+     * `outcome.results`. */
     bool has_run_guards;
-    /* True during a trial run, which is rolled back afterwards.  It finds out cheaply whether the
-     * transaction would fail.  needs_trial in program.c explains which transactions get a trial
+    /* True during a trial run: a cheap run of the transaction that finds out whether it would fail,
+     * and is then rolled back.  needs_trial in program.c explains which transactions get a trial
      * run. */
     bool is_trial;
     uint32_t next; /* The index of the operation that is running, or that runs next. */
@@ -57,12 +59,13 @@ struct program_run {
     /* How many key ranges the transaction has compared, listed or deleted.  The transaction fails
      * if this exceeds PROGRAM_RANGES_MAX. */
     uint64_t ranges;
-    /* How much the transaction may read in all, and how much of that is left.  Both are in units of
-     * work (estimated processor time).  The transaction fails if `read_left` becomes negative. */
+    /* `read_max` limits the reading that the transaction may do, measured in estimated processor
+     * time (work.h).  `read_left` is what remains of that limit.  The transaction fails if
+     * `read_left` becomes negative. */
     int64_t read_max, read_left;
-    /* A trial run (see `is_trial`) does not really delete ranges.  Instead, `hidden` lists the
-     * indexes of the range-delete operations so far, and later operations treat the keys in those
-     * ranges as deleted. */
+    /* A trial run only tests whether the transaction would fail, and does not really delete ranges.
+     * Instead, `hidden` lists the indexes of the range deletes that it has passed so far.  Later
+     * operations treat the keys in those ranges as deleted. */
     uint32_t n_hidden, hidden[PROGRAM_RANGES_MAX];
     /* The results so far.  Once `outcome.err` is set, the transaction is being rolled back. */
     struct command_result outcome;
@@ -71,15 +74,15 @@ struct program_run {
     struct kv_page values;
 };
 
-/* Begins or continues a COMMAND_PROGRAM or COMMAND_END_LEASE, until the time budget `*work` is
- * spent.  The caller must have checked the command's permissions.
+/* Begins or continues executing a transaction (COMMAND_PROGRAM) or a COMMAND_END_LEASE, until the
+ * time budget `*work` is spent.  The caller must have checked the command's permissions.
  *
  * When the command is finished, `run->revision` is 0, and the caller must call mvcc_commit.
  * `result` then has the outcome, and points into `run`.
  *
  * A failure of the command is reported in `result->err`, not in the return value.  The function
- * returns an error only if the store fails, or ERR_COMPACTED if a paused read-only transaction
- * needs versions that a compaction has deleted. */
+ * returns an error only in two cases: if the store fails, or if a paused read-only transaction
+ * needs versions that a compaction has deleted (ERR_COMPACTED). */
 MUST_CHECK enum err program_continue(struct statemachine *sm, struct program_run *run,
                                      const struct command *command, uint64_t *work,
                                      struct command_result *result);

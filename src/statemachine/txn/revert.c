@@ -1,10 +1,12 @@
 /* revert.c - runs KV_REVERT, which gives keys the values that they had at an earlier revision.
  *
  * mvcc_list finds the keys that have changed since the target revision.  Each key is looked up at
- * that revision (`then`) and at the latest one (`now`), and a difference is written as an ordinary
- * put or delete.  A dry run, which clients use as a preview, only counts the differences.  Every
- * real revert also begins with a trial run that only counts.  So a revert that fails has written
- * nothing, and needs no rollback.
+ * that revision (`then`) and at the latest revision (`now`).  If the two differ, the key gets an
+ * ordinary put or delete.
+ *
+ * A dry run, which clients use as a preview, only counts the differences.  A real revert also makes
+ * a counting pass before it writes anything.  Any failure shows up in that pass, so a revert never
+ * needs a rollback.
  *
  * The old versions cannot disappear while a revert is being applied.  Only a compaction could
  * delete them, and that would be a later log entry. */
@@ -29,9 +31,9 @@
 #include <holdfast/statemachine_reads.h>
 
 enum {
-    /* The cost of one key, in units of the time budget (about 50 ns each).  It is high because the
-     * key's old version may have to come from the disk.  With this cost, a revert reads no more
-     * values in one iteration of the event loop than a list does. */
+    /* The cost of reverting one key, in units of about 50 ns of the event loop's time budget.  It
+     * is high because the key's old version may have to come from the disk.  The number is chosen
+     * so that a revert reads no more values per loop iteration than a request to list keys does. */
     WORK_OLD_VERSION = 160,
 };
 
@@ -64,10 +66,10 @@ static bool is_left_alone(const struct version *then, const struct version *now)
     return then->row.lease != 0 || now->row.lease != 0 || (!exists(then) && !exists(now));
 }
 
-/* Returns ERR_CONDITION_FAILED if `key` has changed since op->revision, at which the client
- * previewed the revert.  The client has asked to revert only if nothing has changed since the
- * preview.  Keys that the revert skips anyway, such as locks and other keys with a lease, are
- * allowed to change. */
+/* A client can preview a revert, and then ask for the revert only if nothing has changed since the
+ * preview.  op->revision is the revision of that preview.  Returns ERR_CONDITION_FAILED if `key`
+ * has changed since then.  Keys that the revert skips anyway, such as locks and other keys with a
+ * lease, are allowed to change. */
 static enum err check_unchanged(const struct step *step, struct slice key,
                                 const struct version *then, const struct version *now)
 {
@@ -141,9 +143,9 @@ static enum err revert_key(const struct step *step, struct slice key)
         err = compare(step, key, &then, &now, &differs);
     if (err != OK || !differs)
         return err;
-    /* A lock's key (NAME/LEASE) can lose its lease when a later put overwrites it.  The lock is
-     * still held as long as the lease in the key's name exists, so the revert must not delete that
-     * key. */
+    /* A lock is a key named NAME/LEASE, where LEASE is the id of the holder's lease.  A later put
+     * may have detached the key from that lease.  The lock is still held as long as the lease
+     * exists, so the revert must not delete the key. */
     bool breaks_lock = !exists(&then) && now.row.version > 1 && lock_key_is_unambiguous(key) &&
                        leases_is_lock_key(step->sm, key);
     if (is_left_alone(&then, &now) || breaks_lock) {
@@ -160,9 +162,9 @@ static enum err revert_key(const struct step *step, struct slice key)
     return only_counts ? OK : write_change(step, key, &then, &now);
 }
 
-/* Reverts the keys of a range.  The changed keys are listed in batches (`run->page`).  The values
- * of one batch may total gigabytes, so the function can also pause in the middle of a batch, and
- * resume at `run->page_at`. */
+/* Reverts the keys of a range to their earlier values.  The changed keys are listed one batch at a
+ * time, into `run->page`.  The values of one batch may total gigabytes, so the function may pause
+ * in the middle of a batch.  The next call resumes at the offset `run->page_at`. */
 static enum err revert_range(const struct step *step)
 {
     struct program_run *run = step->run;

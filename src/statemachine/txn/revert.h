@@ -10,8 +10,8 @@
 /* Runs or continues a KV_REVERT.  If `run->in_range` is set afterwards, the revert is unfinished,
  * and this must be called again.
  *
- * A revert that writes must first succeed as a trial run (`run->is_trial`).  Only the trial run
- * checks the revert's condition and that there is enough space. */
+ * Before a revert really writes, it must succeed in a trial run (`run->is_trial`), which is rolled
+ * back.  The revert's condition and the free space are checked only in that trial run. */
 MUST_CHECK enum err operation_revert(const struct step *step);
 
 #endif

@@ -1,16 +1,16 @@
 /* steps.c - runs the individual operations of a transaction, on a key or a range: set, add, delete,
  * get, guard (a condition), touch, append and pop.
  *
- * A transaction fails if it reads too much, and it must fail on all nodes or on none.  So there are
- * two separate budgets:
+ * A transaction fails if it reads too much, and it must fail on all nodes or on none.  So the limit
+ * on reads is kept separate from the limit on time, which differs between nodes:
  *
  *   step->work       The time budget of this call.  It only decides when to pause, and may depend
  *                    on what this node has flushed or compacted.
  *   run->read_left   What the transaction may still read.  It counts only existing keys and their
  *                    values, which are the same on all nodes.
  *
- * For a range, mvcc_list passes each key to a filter in this file.  The filter counts the key
- * against the read budget, and can end the scan.  So no key is read without being counted. */
+ * For a range, mvcc_list passes each key to a filter function in this file.  The filter counts the
+ * key against `run->read_left`, and can end the scan.  So no key is read without being counted. */
 #include "steps.h"
 
 #include "../charges.h"
@@ -38,12 +38,13 @@
 
 enum {
     INTEGER_TEXT_MAX = 20,
-    /* A transaction's trial run only finds out whether the transaction would fail.  There, a range
-     * delete searches the other operations for keys in its range.  Searching this many operations
-     * costs one unit of work (about 50 ns). */
+    /* A transaction first has a trial run, which only finds out whether the transaction would fail.
+     * In that run, a range delete searches the transaction's other operations for keys in its
+     * range.  Searching this many operations costs one unit of work (about 50 ns). */
     STEPS_PER_UNIT = 2,
-    /* Copying this many bytes of a value into a new version of a key, and later flushing them to
-     * disk, costs one unit of work (about 50 ns of processor time). */
+    /* The processor time of a transaction is counted in units of work, of about 50 ns each.  One
+     * unit pays for copying this many bytes of a value into a new version of a key, and for
+     * flushing them later. */
     WORK_COPY_BYTES = 16,
 };
 
@@ -157,8 +158,8 @@ static struct kv_position current_view(const struct program_run *run)
     return (struct kv_position){ run->revision + 1, run->changes };
 }
 
-/* Counts `work` toward the limit on what one transaction may read.  Returns ERR_TOO_LARGE once the
- * limit is exceeded. */
+/* Counts `work`, an estimate of processor time (work.h), toward the limit on how much one
+ * transaction may read.  Returns ERR_TOO_LARGE once the limit is exceeded. */
 static enum err count_read(const struct step *step, uint64_t work)
 {
     step->run->read_left -= (int64_t)work;
@@ -182,8 +183,9 @@ static enum err read_value(const struct step *step, struct slice key, struct ver
     return err == OK ? mvcc_read_value(&step->sm->mvcc, key, version, step->work) : err;
 }
 
-/* Lists the keys of `query` into run->page, passing each through `filter`.  Sets run->in_range if
- * the time budget ran out before the page was complete, so that the operation is called again. */
+/* Lists the keys of `query` into run->page, passing each key through `filter`.  If the time budget
+ * runs out before the page is complete, sets run->in_range, which makes the transaction continue
+ * this operation later. */
 static enum err list_filtered(const struct step *step, struct list_query query,
                               list_filter_fn *filter)
 {
@@ -196,8 +198,8 @@ static enum err list_filtered(const struct step *step, struct list_query query,
 }
 
 /* Adds the bytes in `run->values` from the offset `before` onward to the operation's result.  Fails
- * if the transaction's results have become too large to return, or too large to store for a
- * retry. */
+ * if the transaction's results have become too large to return, or too large to be stored for
+ * retries with an idempotency key. */
 static enum err add_value(const struct step *step, size_t before)
 {
     const struct program_run *run = step->run;
@@ -241,14 +243,15 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     return OK;
 }
 
-/* Binding a key to a lease requires write access to all keys of that lease.  Returns true if an
- * earlier put in this transaction has passed that check for the same lease.  The check need not be
- * repeated then, because the lease has since gained only keys that this requester may write. */
+/* To attach a key to a lease, the client needs write access to all keys of that lease.  Returns
+ * true if an earlier put in this transaction has already passed that check for the same lease.  The
+ * check need not be repeated then: any key that the lease has gained since was written by this same
+ * client. */
 static bool lease_is_authorized(const struct step *step)
 {
-    /* Look back over only this many operations, so that a long transaction does not take quadratic
-     * time.  The number affects whether a transaction exceeds its read limit, so all nodes of a
-     * cluster must use the same number. */
+    /* Search only this many earlier operations, so that a long transaction does not take quadratic
+     * time.  All nodes must use the same number.  If the search finds nothing, the lease's keys are
+     * checked again, and that can push the transaction over its read limit. */
     enum { SEARCHED = 1024 };
     const struct program_run *run = step->run;
     uint32_t first = run->next > SEARCHED ? run->next - SEARCHED : 0;
@@ -262,9 +265,10 @@ static bool lease_is_authorized(const struct step *step)
     return false;
 }
 
-/* Writes `value` to `key`, and attaches the key to the operation's lease.  The lease is first
- * checked, or created if the operation has a time to live.  With op->keep_value, the key keeps its
- * current value.  With op->keep_lease, it keeps its current lease. */
+/* Writes `value` to `key`.  If the operation names a lease, the key is attached to that lease.  The
+ * function first checks the lease, or creates it if the operation has a time to live.  With
+ * op->keep_value, the key keeps its current value.  With op->keep_lease, it keeps its current
+ * lease. */
 static enum err set(const struct step *step, struct slice key, struct version *before,
                     struct slice value)
 {
@@ -276,9 +280,9 @@ static enum err set(const struct step *step, struct slice key, struct version *b
         op->lease != 0 ? leases_prepare(step->sm, op, as, step->work, &step->run->read_left) : OK;
     if (err != OK)
         return err;
-    /* With `keep_value`, a tiny request makes the node copy a stored value of any size, even if the
-     * transaction is later rolled back.  To bound that work, count the copy toward the
-     * transaction's read limit. */
+    /* A put with `keep_value` writes the key's stored value again.  So a tiny request can make the
+     * node copy a value of any size, even if the transaction is later rolled back.  To bound that
+     * work, count the copy toward the transaction's read limit. */
     if (op->keep_value)
         err = count_read(step, before->row.value_size / WORK_COPY_BYTES);
     if (err == OK && op->keep_value)
@@ -379,10 +383,12 @@ static bool covers(const struct kv_op *range, struct slice key)
                                         : kv_range_contains(range->key, range->end, key);
 }
 
-/* Returns true if a trial run (which is always rolled back) must treat `key` as deleted.  A trial
- * run records its range deletes in `hidden`, but leaves most of their keys in place.  So a key
- * counts as deleted if one of those ranges covers it, unless the transaction itself has written the
- * key.  `revision` is the key's last change. */
+/* Returns true if `key`, last changed at `revision`, must be treated as deleted in a trial run (a
+ * run of the transaction that is always rolled back).
+ *
+ * A trial run does not remove most keys of a deleted range.  It records the range in `run->hidden`
+ * instead.  A key in a recorded range counts as deleted, unless the transaction itself has written
+ * the key. */
 static bool is_hidden(const struct step *step, struct slice key, uint64_t revision)
 {
     const struct program_run *run = step->run;
@@ -406,10 +412,12 @@ static enum err delete_if_covered(const struct step *step, struct slice key)
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-/* Runs instead of a range delete during a trial run, which only finds out whether the transaction
- * would fail.  A key in the range is deleted only if another operation names it, or if an earlier
- * append or pop has returned it.  The range is recorded in run->hidden, so that later list
- * operations treat its other keys as deleted too. */
+/* Stands in for a range delete during a trial run.  A trial run only finds out whether the
+ * transaction would fail, so it avoids deleting the whole range.
+ *
+ * This function deletes only those keys in the range that another operation names, or that an
+ * earlier append or pop has returned.  It also records the range in run->hidden, so that later list
+ * operations treat the whole range as deleted. */
 static enum err delete_named_keys(const struct step *step)
 {
     struct program_run *run = step->run;
@@ -451,9 +459,9 @@ enum err operation_end_lease(const struct step *step, uint64_t lease)
 
 /* ---- gets */
 
-/* Answers a get with a position in the history instead of the data.  The node that serves the
- * client reads the data at that position later, so that a large read does not delay applying the
- * log. */
+/* Defers a get: its result holds only the position in the history at which to read, and no data.
+ * The node that serves the client reads the data at that position later.  That way a large read
+ * does not delay applying the log. */
 static enum err defer(const struct step *step)
 {
     uint64_t as_of = step->op->as_of;
@@ -485,8 +493,9 @@ static enum err get(const struct step *step, struct slice key, struct version *v
 /* The filter that mvcc_list calls for each key of a range get or a pop.  Counts the key toward the
  * transaction's read limit.
  *
- * A trial run (a rehearsal of the transaction that is rolled back) leaves most keys of a deleted
- * range in place, so this filter skips those keys. */
+ * A transaction may first be rehearsed in a trial run, which is rolled back.  In a trial run, a
+ * range delete leaves most of its keys in place.  This filter skips those keys, as if they had been
+ * deleted. */
 static enum err on_listed_key(const void *arg, struct slice key, struct version *version,
                               enum list_choice *choice)
 {
@@ -543,8 +552,8 @@ static enum err create(const struct step *step, struct slice prefix, struct slic
         err = set(step, key, NULL, step->op->value);
     if (err != OK)
         return err;
-    /* The call of `set` above has put a revision and a version into the result.  Clear them,
-     * because an append or a pop returns them in the item that is added below. */
+    /* set() has stored the new key's revision and version in step->result.  Clear them there,
+     * because an append or a pop reports them in the item that is added to run->values below. */
     *step->result = (struct kv_result){ .type = step->op->type };
     size_t before = run->values.size;
     kv_page_add(&run->values, &(struct kv_item){ .key = key,
@@ -563,11 +572,14 @@ static enum err append(const struct step *step)
     return create(step, step->op->key, slice_text(suffix));
 }
 
-/* Takes the job `key` from a queue, and adds it to the result.  If op->to is empty, deletes the
- * job. Otherwise *claims* the job by creating a key with the job's name under the prefix op->to.
+/* Takes one job from a queue, and adds it to the step's result.  The queue is the keys under the
+ * prefix op->key, and the job is the key `key`.
  *
- * Returns ERR_CONDITION_FAILED, so that the caller tries the next job, if this job is claimed
- * already or if the claim's key would be too long. */
+ * If op->to is empty, the job is deleted.  Otherwise the job stays in the queue and is marked as
+ * taken ("claimed") by a new key: op->to, followed by the part of `key` after the queue's prefix.
+ *
+ * Returns ERR_CONDITION_FAILED if that new key already exists or would be too long.  The caller
+ * then tries the next job. */
 static enum err take(const struct step *step, struct slice key)
 {
     const struct kv_op *op = step->op;
@@ -583,15 +595,16 @@ static enum err take(const struct step *step, struct slice key)
         err = get(step, key, &version);
     if (err == OK && op->to.size == 0)
         delete_key(step, key, &version);
-    /* A pop reports its delete by returning the item, so its result has no count of deleted
-     * keys. */
+    /* A pop returns the job that it took.  It does not also report that job as a deleted key, so
+     * reset the count. */
     step->result->deleted = 0;
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-/* Runs a KV_POP, which takes the first unclaimed job from a queue.  Usually the queue's first key
- * is unclaimed, so the search begins by listing a page of just one key.  Whenever all keys of a
- * page turn out to be claimed, the next page is twice as large. */
+/* Runs a KV_POP, which takes the first job from a queue, skipping jobs that an earlier pop has
+ * claimed.  Usually the queue's first job is still free, so the search begins by listing a page of
+ * just one key.  Whenever all jobs of a page turn out to be claimed, the next page is twice as
+ * large. */
 static enum err pop(const struct step *step)
 {
     struct program_run *run = step->run;
@@ -645,9 +658,9 @@ static enum err on_compared_key(const void *arg, struct slice key, struct versio
     return err;
 }
 
-/* A filter for mvcc_list that counts the keys of a range in run->range_keys, and lists none.  If
- * the operation compares that count with a number, the scan ends as soon as the count exceeds the
- * number, because further keys cannot change the outcome. */
+/* A filter for mvcc_list that counts the keys of a range in run->range_keys, and lists none.  A
+ * KV_GUARD operation only compares the count with op->number.  Its scan therefore ends as soon as
+ * the count exceeds that number, because further keys cannot change the outcome. */
 static enum err on_counted_key(const void *arg, struct slice key, struct version *version,
                                enum list_choice *choice)
 {

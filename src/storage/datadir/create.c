@@ -1,9 +1,10 @@
-/* create.c - creates a data directory so that a crash at any point leaves all of it or nothing.
+/* create.c - creates a data directory atomically: after a crash at any point, the directory is
+ * either complete or holds no node.
  *
- * Both LMDB environments are built in the folder `creating`, flushed, and then moved up: `state`
- * first, and `log` last.  Moving `log` is the commit point, because a directory without that folder
- * holds no node.  `creating` is removed at the very end, so its presence shows that a creation was
- * interrupted. */
+ * The LMDB environments `state` and `log` are built in the subfolder `creating`, and flushed.  Then
+ * they are moved up into the data directory: `state` first, and `log` last.  Moving `log` is the
+ * commit point, because a data directory without `log` counts as holding no node.  `creating` is
+ * removed at the very end, so its presence shows that a creation was interrupted. */
 #include "create.h"
 #include "../crash_point.h"
 #include "../files.h"
@@ -47,9 +48,10 @@ static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *r
         lmdb_txn_put_meta(txn, dbi, &rows[i]);
 }
 
-/* Generates the data directory's secret key.  Two processes use this key to prove that they run on
- * copies of the same directory.  The key is written when the directory is created, so that even a
- * copy made before the node's first start contains it. */
+/* Generates the data directory's secret key.  If the directory is copied and both copies are
+ * started, the two processes detect that by signing messages with this key (claim.h).  The key is
+ * written when the directory is created, so that even a copy made before the node's first start
+ * contains it. */
 static void write_directory_key(struct lmdb_txn *txn, MDB_dbi meta)
 {
     unsigned char key[DIRECTORY_KEY_SIZE];

@@ -23,8 +23,8 @@ struct creation {
     /* If not NULL, the backup is being restored as a new cluster, and the backup's list of members
      * is dropped from the state. */
     const struct adoption *adopt;
-    /* If not NULL, this function adds entries or `meta` rows to the new log, in the transaction
-     * that creates it. */
+    /* An optional callback that adds entries or `meta` rows to the new log.  It runs inside the
+     * transaction that creates the log. */
     void (*extend_log)(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_dbi meta);
     void *arg;
 };

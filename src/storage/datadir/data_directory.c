@@ -88,8 +88,8 @@ static int make_path(const char *path)
 
 struct contents {
     bool lock, log, state, creating, old_state, incoming;
-    /* The name of one directory entry that matches a file or folder name of Holdfast's, or "" if
-     * there is none. */
+    /* The name of any one directory entry whose name Holdfast uses for its own files or folders, or
+     * "" if there is none. */
     char used[NAME_MAX + 1];
     /* The name of one file in the directory that is not Holdfast's, or empty if there is none. */
     char other[NAME_MAX + 1];
@@ -169,10 +169,11 @@ static void warn_of_other_files(const char *path, const struct contents *found)
 
 /* ---- Opening */
 
-/* Verifies an existing node's files, and finishes an interrupted installation of a snapshot.  If
- * the state is damaged, no installation is finished, because the state's applied index is needed to
- * tell whether one is pending.  The node then starts with an empty state, and fetches a new
- * snapshot. */
+/* Verifies an existing node's files, and finishes a snapshot installation that was interrupted.
+ *
+ * If the state is damaged, this function cannot tell whether an installation is pending, because
+ * that needs the state's applied index.  The node then starts with an empty state, and fetches a
+ * new snapshot. */
 static enum err recover(struct data_directory *dir, struct identity *identity, bool has_state,
                         enum startup_check check, char *message)
 {
@@ -207,16 +208,17 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
     if (found.log)
         return recover(dir, identity, found.state, check, message);
     warn_of_other_files(path, &found);
-    /* A joining node has already chosen its incarnation (the data directory's random id), and the
-     * cluster has recorded that id.  Any other node generates its incarnation now. */
+    /* The incarnation is the data directory's random id.  A joining node has already chosen it, and
+     * the cluster has recorded it, so only mark the directory as joining.  Any other node generates
+     * its incarnation now. */
     if (identity->incarnation_chosen)
         err = marker_create(path, JOINING_FILE, message);
     else
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     if (err != OK)
         return err;
-    /* If this `identity` is used to create another directory later, that directory must get a new
-     * random id. */
+    /* The chosen incarnation is now used up.  If `identity` is later used to create another data
+     * directory, that directory must get a new random id. */
     identity->incarnation_chosen = false;
     dir->created = true;
     return create_environments(path, &(struct creation){ .identity = identity }, message);
@@ -242,10 +244,10 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
     return err == OK ? read_contents(path, found, message) : err;
 }
 
-/* If a file system snapshot shares a data file's blocks, every write to the file needs new blocks,
- * which a full disk lacks.  So this function frees the blocks that were preallocated beyond the
- * file's end, which are not shared.  It first locks the directory, because a running node would
- * still be using those blocks. */
+/* Makes room for the node to start on a full disk.  If a file system snapshot shares a data file's
+ * blocks, even overwriting the file needs free blocks.  The blocks that we preallocated beyond the
+ * file's end are not shared, so this function frees them.  It first locks the directory, because a
+ * running node would still be using the preallocated blocks. */
 void data_directory_prepare_start(const char *path)
 {
     static const char *const names[] = { "log/data.mdb", STATE_DIRECTORY "/data.mdb" };
@@ -303,8 +305,9 @@ void data_directory_close(struct data_directory *dir)
     free(dir);
 }
 
-/* A node stores a term above 0 before it stores any entry or vote, or acknowledges anything as a
- * witness.  So term 0 proves that the directory is unused. */
+/* The directory counts as unused only if its stored term is 0.  That is safe because a node stores
+ * a higher term before it stores any entry or vote, and before it acknowledges anything as a
+ * witness. */
 enum err data_directory_clear_unused(const char *path, char *message)
 {
     struct meta_put term = { "term", "" };
@@ -344,8 +347,8 @@ static unsigned count_missing_directories(const char *path)
 }
 
 /* This function does not lock the directory, because the lock file would stay behind if the backup
- * then turned out to be unusable.  data_directory_restore later takes the lock, and checks the
- * directory's contents again. */
+ * to be restored turned out to be unusable.  data_directory_restore takes the lock later, and
+ * checks the directory's contents again. */
 enum err data_directory_announce_restore(const char *path, struct restore_announcement *out,
                                          char *message)
 {

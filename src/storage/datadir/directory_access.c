@@ -1,9 +1,14 @@
-/* directory_access.c - makes a data directory safe, whatever owner and mode its volume came with.
+/* directory_access.c - protects a data directory from other users, whatever owner and mode its
+ * volume came with.
  *
- * We remove the permissions for "others" from the directory.  If we may not change the directory,
- * we remove them from Holdfast's files in it.  Group permissions are left to the operator: if our
- * group may write to the directory, the group also gets access to new files.  If the process runs
- * as root and the directory belongs to another user, the process accesses it as that user. */
+ * We remove the permissions for "others" from the directory.  If we may not change the directory's
+ * mode, we remove those permissions from Holdfast's files instead.
+ *
+ * Group permissions are left to the operator.  If our group may write to the directory, the group
+ * also gets access to new files.
+ *
+ * If the process runs as root and the directory belongs to another user, the process accesses the
+ * directory as that user. */
 #include "directory_access.h"
 
 #include "../files.h"
@@ -103,8 +108,8 @@ static bool walk(int at, const char *name, unsigned depth, visit_fn *visit, cons
 {
     int folder = openat(at, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (folder < 0) {
-        /* `name` is a plain file, or a directory that cannot be opened.  An error is not reported
-         * here, but later by the code that uses the directory. */
+        /* `name` is a plain file, or a directory that cannot be opened.  Ignore the failure here,
+         * because the code that later uses the directory reports it. */
         return true;
     }
     DIR *dir = fdopendir(folder);
@@ -148,13 +153,13 @@ static bool remove_world_access(int fd, const struct stat *file, const struct st
 /* ---- Checking who owns the components of the path */
 
 struct path_owners {
-    /* A process that runs as root acts as the owner of this file.  The file is the first symbolic
-     * link in the path that root does not own.  If there is no such link, it is the last component
-     * of the path that exists. */
+    /* The file whose owner a process should act as, if the process runs as root.  Normally this
+     * file is the last component of the path that exists.  But if the path contains symbolic links
+     * that root does not own, it is the first of those links. */
     struct stat owner;
-    /* Another user may own a component of the path that lies in a world-writable directory.  This
-     * is the length of the path up to and including the first such component, or 0 if there is
-     * none. */
+    /* Any user can create a directory in a world-writable place such as /tmp, so a component of the
+     * path may belong to an untrusted user, `taken_by`.  `taken_size` is the length of the path up
+     * to and including the first component for which that is the case, or 0 if there is none. */
     int taken_size;
     uid_t taken_by;
 };

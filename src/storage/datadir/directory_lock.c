@@ -1,11 +1,13 @@
 /* directory_lock.c - keeps a second process out of a data directory, by locking two bytes of the
  * empty file LOCK.
  *
- * The first byte has an open file description lock, which also blocks a second attempt by the same
- * process.  The second byte has a traditional POSIX lock, only so that another process can ask the
- * kernel for the holder's pid.  The kernel translates that pid into the pid namespace of the asking
- * process.  Storing the pid in the file would not do, because in another container it could name
- * the wrong process. */
+ * The first byte has an open file description (OFD) lock.  This is the lock that protects the
+ * directory, and it also blocks a second attempt by the same process.
+ *
+ * The second byte has a traditional POSIX lock, only so that another process can ask the kernel for
+ * the holder's pid.  The kernel translates that pid into the pid namespace of the asking process.
+ * A pid that was simply written into the file could name the wrong process when read in another
+ * container. */
 #include "directory_lock.h"
 
 #include "../crash_point.h"

@@ -1,16 +1,17 @@
-/* directory_recover.c - turns what is left of a node into a new single-node cluster.
+/* directory_recover.c - turns what is left of a node's data directory into a new single-node
+ * cluster.
  *
- * The recovery keeps the state, and the log entries that continue it.  Either one may be enough: a
- * state is complete up to its applied index, and a log that begins at entry 1 continues an empty
- * state.  A damaged file is renamed and kept, never deleted.
+ * The recovery keeps the state file and the log entries after the state's applied index.  If the
+ * log is damaged, the state alone is enough.  If the state is damaged, the log alone is enough,
+ * provided that it begins at entry 1.  A damaged file is renamed and kept, never deleted.
  *
- * The recovery writes a new log.  It has the kept entries, a command that makes the revision jump
- * forward, and a configuration with only this node.  The node gets a new id, so nothing that the
- * old cluster recorded about it, such as its removal, still applies.
+ * The recovery writes a new log.  This log has the kept entries, a command that makes the revision
+ * jump forward, and a configuration with only this node.  The node gets a new id, so nothing that
+ * the old cluster recorded about it, such as its removal, still applies.
  *
- * Renaming the new log's data file into place is the commit point.  Before that, the row `cluster`
- * is deleted from the state's `meta` table, so that the state is valid with both the old log and
- * the new log. */
+ * The recovery takes effect when the new log's data file is renamed into place.  Before the rename,
+ * the old cluster's id (the row `cluster`) is deleted from the state's `meta` table.  The state is
+ * then valid with either log, so a crash at any point is safe. */
 #include <holdfast/directory_recover.h>
 
 #include "../crash_point.h"
@@ -70,17 +71,17 @@ struct plan {
     struct identity identity; /* The identity that the node gets in the new cluster. */
     /* The old log, with an open read transaction.  It is NULL if the log is unusable. */
     struct readonly *log;
-    /* The id of the first cluster from which the data descends, as the state records it.  It is 0
-     * if the state is unusable. */
+    /* The id of the original cluster that created this data, before any restore or recovery, as the
+     * state file records it.  It is 0 if the state is unusable. */
     uint64_t state_origin;
-    /* True if the old log's `meta` table is damaged.  Its entries have their own checksums, so they
-     * can still be used. */
+    /* True if the old log's `meta` table is damaged.  The log entries have their own checksums, so
+     * they can still be used. */
     bool has_damaged_meta;
     bool unsupported; /* True if an entry of the old log needs a newer version of this program. */
     uint64_t version; /* The old cluster's version, which the new cluster keeps. */
 
-    /* The transaction that creates the new log, its database of entries, and the number of rows
-     * written so far. */
+    /* `txn` is the LMDB transaction that creates the new log.  `entries` is the new log's database
+     * of entries, and `n_rows` counts the rows written so far. */
     struct lmdb_txn *txn;
     MDB_dbi entries;
     uint32_t n_rows;
@@ -126,9 +127,9 @@ static bool log_names_a_format(const struct plan *plan)
 
 /* Checks the pages and the identity of the log, and notes any damage in `log_fault`.
  *
- * Call check_state first.  A log without the `format` row is either damaged or another program's
- * file.  If the state is intact, the directory must be Holdfast's, so such a log counts as
- * damaged. */
+ * Call check_state first, because this function needs its result.  A log without the metadata row
+ * `format` is either damaged, or was written by another program.  If check_state found an intact
+ * state, the directory must be Holdfast's, so the log counts as damaged. */
 static enum err check_log(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
@@ -209,9 +210,9 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
 /* Called for each log entry, starting at the state's applied index.  Adds the entry to the range of
  * entries that the recovery keeps.
  *
- * The log may be an old copy whose entries a later leader has overwritten.  In that case the log
- * and the state disagree on the term at the applied index (Raft paper, §5.3), and no entry is
- * kept. */
+ * The log file may be an outdated copy, with entries that a later leader has since replaced.  Then
+ * the log's entry at the applied index has a different term than the state has recorded (Raft
+ * paper, §5.3), and no entry is kept. */
 static bool accept_entry(void *arg, const struct readonly_entry *entry)
 {
     struct plan *plan = arg;
@@ -304,9 +305,12 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
                         has_fault(found->log_fault) ? found->log_fault : "is empty");
 }
 
-/* If the request names the cluster to recover from, checks that the node is in that cluster.  If
- * the node has already been recovered from that cluster, sets `done` so that the recovery is
- * skipped.  Repeating the command therefore cannot split the node off from the new cluster. */
+/* If the request names the cluster to recover from (`from_cluster`), checks that the node is in
+ * that cluster.
+ *
+ * If the node has already been recovered from that cluster, sets `plan->found->done`, so that the
+ * recovery is skipped.  Otherwise, running the same command again would create yet another cluster,
+ * and take the node out of the one that the first run created. */
 static enum err check_cluster(const struct plan *plan, char *message)
 {
     const struct identity *identity = &plan->found->identity;
@@ -324,8 +328,9 @@ static enum err check_cluster(const struct plan *plan, char *message)
 
 /* ---- Writing the new log */
 
-/* Returns the id of the old cluster, which this recovery replaces.  If that cluster was itself
- * created by a recovery and never started, returns the id of its predecessor instead. */
+/* Returns the id of the old cluster, which this recovery replaces.  The directory may come from an
+ * earlier recovery whose new cluster was never started (`raft_addr` is still empty).  The result is
+ * then the id of the cluster that the earlier recovery replaced. */
 static uint64_t old_cluster(const struct identity *old)
 {
     return old->raft_addr[0] == '\0' && old->recovered_from != 0 ? old->recovered_from
@@ -343,7 +348,8 @@ static void choose_identity(struct plan *plan)
         random_bytes(&identity->id, sizeof identity->id);
     }
     struct lineage lineage = identity_lineage(old);
-    /* Take the original cluster's id from the state if possible, because the log may be lost. */
+    /* The lineage's origin is the id of the first cluster, before any restore or recovery.  Prefer
+     * the copy of that id in the state, because the log may be lost. */
     if (plan->state_origin != 0)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
@@ -369,8 +375,9 @@ static struct blob *encode_configuration(const struct plan *plan)
     return configuration_encode(&alone);
 }
 
-/* Encodes the command that makes the revision jump forward.  The user id 0 says that a node issued
- * it, so it is applied even if authentication is enabled. */
+/* Encodes the command that makes the cluster's revision jump forward to at least `min_revision`.
+ * The command carries the user id 0, which means that a node issued it.  So it is applied even if
+ * authentication is enabled. */
 static struct blob *encode_jump(uint64_t min_revision)
 {
     struct blob *body = command_encode_jump(min_revision);
@@ -445,9 +452,9 @@ static enum err ensure_folder(const char *path, const char *name, char *message)
     return code == 0 || code == EEXIST ? OK : storage_fail_code(message, code, "write", path);
 }
 
-/* Keeps the damaged log under a second name.  A hard link leaves the log in place, so that the
- * recovery can be repeated after a crash.  On a file system without hard links, the file is
- * renamed. */
+/* Preserves the damaged log as log/damaged-ID.mdb.  A hard link is used so that the log also keeps
+ * its usual name, and the recovery can be repeated after a crash.  On a file system without hard
+ * links, the file is renamed instead. */
 static int keep_log(const struct plan *plan)
 {
     char file[ENV_PATH_MAX], kept[ENV_PATH_MAX];
@@ -508,9 +515,12 @@ static enum err replace_state(const struct plan *plan, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
 }
 
-/* Deletes `row` from the state's `meta` table.  The same transaction stores the origin: the id of
- * the first cluster from which the data descends.  The old and the new cluster have the same
- * origin, so it can safely be stored before the recovery's commit point. */
+/* Deletes `row` from the state's `meta` table.  The same transaction stores the data's origin,
+ * which is the id of the first cluster from which the data descends.
+ *
+ * This runs before the recovery is committed, so after a crash the directory may still belong to
+ * the old cluster.  Storing the origin is safe anyway, because the old and the recovered cluster
+ * have the same origin. */
 static enum err delete_state_row(const struct plan *plan, const char *row, char *message)
 {
     char full[ENV_PATH_MAX];
@@ -551,9 +561,9 @@ static enum err carry_out(struct plan *plan, char *message)
         err = replace_log(plan, message);
     if (err == OK && has_fault(found->state_fault))
         err = replace_state(plan, message);
-    /* The row `divergence` says that this state differs from those of the other members.  Delete
-     * the row only after replace_log has committed the recovery.  Otherwise a crash could let the
-     * node return to the old cluster with a diverged state that is no longer marked. */
+    /* The row `divergence` marks a state that differs from those of the other members.  Delete the
+     * row only after replace_log has committed the recovery.  If we deleted it earlier and then
+     * crashed, the node could rejoin the old cluster with wrong data and without the mark. */
     if (err == OK && found->diverged)
         err = delete_state_row(plan, "divergence", message);
     return err;

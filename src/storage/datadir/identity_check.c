@@ -24,9 +24,11 @@
 #include <stdio.h>
 #include <string.h>
 
-/* These are the indexes of the rows that meta_of_identity builds. */
+/* The node's identity is stored as metadata rows, such as its name and its cluster's id.  These are
+ * the indexes of those rows in the array that meta_of_identity fills. */
 enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION };
-/* These optional rows follow the required ones in the same array. */
+/* The indexes of the optional rows.  They follow the required rows in the array that
+ * meta_of_identity builds. */
 enum { ORIGIN = IDENTITY_ROWS, WITNESS, LINEAGE, ALL_ROWS };
 
 static enum err compare(const char *path, const struct meta_put *found, const struct meta_put *ours,
@@ -36,8 +38,8 @@ static enum err compare(const char *path, const struct meta_put *found, const st
         unsigned row;
         const char *what, *advice;
     } checks[] = {
-        /* Only the first difference is reported, so the rows that an operator recognizes best come
-         * first. */
+        /* Only the first failed check is reported, so the values that an operator recognizes most
+         * easily, such as the node's name, are checked first. */
         { NAME, "the node named", "give each node its own --data-dir" },
         { RAFT_ADDR, "a node with the raft address",
           "start it with its old --raft-addr, or choose another --data-dir" },
@@ -145,8 +147,9 @@ enum err identity_check_state(const char *path, const struct identity *identity,
     char incarnation[INCARNATION_TEXT];
     meta_incarnation_text(identity->incarnation, incarnation);
     meta_of_cluster(identity->cluster, &cluster);
-    /* `holdfast recover` deletes the row `cluster` from the state.  So preset that row to the log's
-     * cluster id.  If the row is absent, the comparison below then succeeds. */
+    /* The state's row `cluster` may be absent, because `holdfast recover` deletes it.  meta_read
+     * leaves an absent row unchanged, so preset the row to the log's cluster id.  An absent row
+     * then passes the comparison below. */
     state[CLUSTER_ROW] = cluster;
     enum err err = meta_read(path, "state", state, N_ROWS, message);
     if (err == OK && state[FORMAT_ROW].text[0] == '\0')

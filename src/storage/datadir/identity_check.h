@@ -6,11 +6,13 @@
 
 struct identity;
 
-/* Compares `identity` with the one stored in the log of the data directory `path`, and fills in
- * identity->incarnation.  Returns ERR_FOREIGN if they differ, with a `message` that names both. */
+/* Compares `identity` with the identity stored in the log of the data directory `path`, and fills
+ * in identity->incarnation (the directory's id).  If the two identities differ, returns
+ * ERR_FOREIGN, and `message` shows the stored and the expected value. */
 MUST_CHECK enum err identity_check_log(const char *path, struct identity *identity, char *message);
 /* Checks that the state in the data directory `path` has a readable format, and belongs to the same
- * cluster and directory as `identity`.  Returns ERR_CORRUPT if it belongs to another. */
+ * cluster and data directory as `identity`.  Returns ERR_CORRUPT if the state comes from another
+ * cluster or directory. */
 MUST_CHECK enum err identity_check_state(const char *path, const struct identity *identity,
                                          char *message);
 

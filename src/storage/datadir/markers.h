@@ -5,13 +5,15 @@
 
 #include <holdfast/err.h>
 
-/* Returns true if `name` is RESTORING_FILE or JOINING_FILE.  Unlike Holdfast's other files, these
- * two may exist in a directory that has no file LOCK yet. */
+/* Returns true if `name` is one of the two marker files, RESTORING_FILE or JOINING_FILE.  They are
+ * the only files of Holdfast that may exist in a data directory before its lock file, LOCK, is
+ * created. */
 bool marker_is_name(const char *name);
 /* Creates the empty file `name` in `path` durably, unless it exists. */
 MUST_CHECK enum err marker_create(const char *path, const char *name, char *message);
-/* Removes both marker files.  Call this once `path` holds a node.  Failures are ignored, because a
- * marker next to a node has no effect. */
+/* Removes both marker files (RESTORING_FILE and JOINING_FILE).  Call this once the directory `path`
+ * contains a node's data.  Failures are ignored, because the markers have no effect in a directory
+ * with data. */
 void marker_remove_all(const char *path);
 
 #endif

@@ -1,10 +1,10 @@
 /* set_aside_entries.c - saves a copy of the log entries that installing a snapshot will erase, in
  * case the snapshot does not include them.
  *
- * The copy is a new log, in a folder with the layout of a data directory, so that `holdfast
- * inspect` and `recover` work on it.  The copy has this node's identity but not its vote, so no
- * node may ever start on that folder.  The row `removed` in the copy's `meta` table prevents such a
- * start. */
+ * The copy is a new log, in a folder that is laid out like a data directory.  So `holdfast inspect`
+ * and `holdfast recover` work on it.  No node may ever start on that folder, because the copy has
+ * this node's identity but not its Raft vote.  To prevent a start, the copy's `meta` table gets the
+ * row `removed`. */
 #include "set_aside_entries.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"

@@ -1,13 +1,16 @@
-/* allocation.c - chooses between the two ways to hold disk blocks, in_place.c and copy_on_write.c,
- * and passes each call on to the chosen one.
+/* allocation.c - chooses how a store reserves disk blocks, and passes each call on to the chosen
+ * module.  in_place.c is for ordinary file systems, and copy_on_write.c is for those that copy on
+ * write.
  *
- * There is no list of the file systems that copy on write, because a snapshot or a reflink copy can
- * turn XFS into one at any moment.  A store switches at the first of these signs:
+ * The choice cannot be made from the file system's type, because a snapshot or a reflink copy can
+ * make XFS copy on write at any moment.  So a store starts with in_place.c, and switches to
+ * copy_on_write.c as soon as it sees one of these signs:
  *
- *   - the first blocks of its file are shared with another file, or a commit has moved them;
- *   - fallocate succeeds without taking blocks;
- *   - a write to allocated blocks fails for lack of space;
- *   - a ballast file exists, which means that an earlier run has seen one of the other signs. */
+ *   - The first blocks of its file are shared with another file, or a commit has moved them.
+ *   - fallocate succeeds without taking blocks.
+ *   - A write to allocated blocks fails for lack of space.
+ *   - The filler file in which copy_on_write.c reserves blocks (the ballast) exists.  That means
+ *     that an earlier run has seen one of the other signs. */
 #include "allocation.h"
 
 #include "../disk_size.h"
@@ -53,9 +56,9 @@ static void switch_to_copy_on_write(struct allocation *allocation, MDB_env *env)
     allocation->copies_on_write = true;
 }
 
-/* Detects a copy-on-write file system, and switches to copy-on-write mode.  Every commit overwrites
- * one of LMDB's header pages.  If those pages have moved on the disk, or their blocks are shared,
- * then an overwrite needs new blocks. */
+/* Switches to copy-on-write mode if the file system turns out to copy on write.  The test uses
+ * LMDB's header pages, because every commit overwrites one of them.  If those pages have moved on
+ * the disk since the last check, or their blocks are shared, then an overwrite needs new blocks. */
 static void switch_if_headers_are_copied(struct allocation *allocation, MDB_env *env)
 {
     if (allocation->copies_on_write)
@@ -88,8 +91,9 @@ void allocation_release_ballast(struct allocation *allocation, MDB_env *env)
 
 /* ---- commits */
 
-/* Returns the offset up to which LMDB may write in the data file.  On a copy-on-write file system
- * that is the whole map, because allocation_begin_write checks the disk's free space instead. */
+/* Returns the offset up to which LMDB may write in the data file.  Normally that is the end of the
+ * disk blocks that were allocated in advance.  On a copy-on-write file system it is the end of the
+ * map, because there allocation_begin_write checks the disk's free space for each write. */
 static uint64_t writable_bytes(const struct allocation *allocation, MDB_env *env)
 {
     uint64_t map = lmdb_map_bytes(env);
@@ -134,7 +138,8 @@ void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t 
         copy_on_write_on_commit(&allocation->copy_on_write, env, grown_bytes, freed_bytes);
 }
 
-/* Returns the field with the errno of the last refusal, in the strategy that is in use. */
+/* Returns the field that holds the errno with which the file system last refused to allocate disk
+ * blocks.  Each of the two allocation strategies has its own field. */
 static atomic_int *refusal(struct allocation *allocation)
 {
     return allocation->copies_on_write ? &allocation->copy_on_write.refusal
@@ -148,8 +153,8 @@ bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t
         *refusal(allocation) = code;
         return false;
     }
-    /* LMDB writes only to blocks that are already allocated.  If such a write ran out of space, the
-     * file system must be copy-on-write. */
+    /* LMDB writes only to blocks that we have already allocated, and yet its write ran out of
+     * space.  So the file system must be copy-on-write. */
     if (!allocation->copies_on_write)
         switch_to_copy_on_write(allocation, env);
     return copy_on_write_make_space(&allocation->copy_on_write, env, bytes, code);
@@ -171,8 +176,8 @@ void allocation_request(struct allocation *allocation, uint64_t bytes)
 }
 
 /* Allocates the disk blocks that allocation_request asked for.  Returns false if the file system
- * refuses.  No disk space is held in reserve here, because the node has already subtracted the
- * reserve from its request. */
+ * refuses.  This function does not try to leave any disk space free, because the node has already
+ * allowed for the free-space reserve when it chose the amount to request. */
 static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
     uint64_t tail = allocation_step_bytes(allocation, env);
@@ -188,8 +193,8 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
     uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
     if (!allocation->copies_on_write && in_place_is_ineffective(&allocation->in_place, env))
         switch_to_copy_on_write(allocation, env);
-    /* Run the checks that follow a commit, even if the store is idle.  They notice a new file
-     * system snapshot, and regrow the ballast (the file that reserves disk space). */
+    /* An idle store makes no commits, so call allocation_on_commit here as well.  It detects a new
+     * file system snapshot, and regrows the ballast (the file that reserves disk space). */
     allocation_on_commit(allocation, env, 0, 0);
     if (bytes > 0 && !serve_request(allocation, env, bytes))
         allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;
@@ -198,14 +203,15 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
 /* ---- measurements */
 
 enum {
-    /* A snapshot that is received while the old state still exists may fill the disk up to the last
-     * 2 MiB.  The disk is that full only briefly, because installing the snapshot frees the old
-     * state. */
+    /* The disk space (2 MiB) that a received snapshot must leave free if the old state is kept
+     * until the snapshot is installed.  So little is enough because installing the snapshot soon
+     * frees the old state. */
     SNAPSHOT_NEXT_TO_STATE_LEAVES_BYTES = DISK_RESERVE_BYTES / 8,
-    /* The disk space that a received snapshot must leave free if the old state is removed first.
-     * Installing the snapshot then frees nothing, so the disk's whole reserve must stay free.  If
-     * the stores reserve space in ballast files, half is enough, because the log's ballast holds
-     * the other half. */
+    /* The next two values are the disk space that a received snapshot must leave free if the old
+     * state is deleted before the download.  Installing the snapshot then frees nothing, so all of
+     * DISK_RESERVE_BYTES must stay free.  The second value applies if the stores hold their
+     * reserves in placeholder (ballast) files.  The log's ballast file then already holds half of
+     * the reserve. */
     SNAPSHOT_INSTEAD_OF_STATE_LEAVES_BYTES = DISK_RESERVE_BYTES,
     SNAPSHOT_WITH_BALLAST_LEAVES_BYTES = DISK_RESERVE_BYTES / 2,
 };

@@ -33,19 +33,20 @@ struct allocation {
      * instead of 1 MiB. */
     bool is_small;
 
-    /* True if the file system was found to copy on write.  The field `copy_on_write` is then used
-     * instead of `in_place`.  The flag never changes back to false. */
+    /* True once the file system has turned out to be copy-on-write, like btrfs.  The field
+     * `copy_on_write` is then used instead of `in_place`.  The flag never changes back to false. */
     atomic_bool copies_on_write;
     struct in_place in_place;
     struct copy_on_write copy_on_write;
-    /* Identifies the disk location of LMDB's meta pages after the last commit, or is 0 if unknown.
-     * If the location changes, the file system copies on write. */
+    /* Identifies where LMDB's meta pages were on the disk after the last commit, or is 0 if that is
+     * unknown.  Every commit overwrites a meta page.  So if the pages have moved, the file system
+     * must be a copy-on-write one. */
     uint64_t header_place;
 
     /* The size, in bytes, to which the event loop wants store_space.allocated_bytes to grow.  0 if
      * no request is waiting. */
     atomic_uint_fast64_t requested_bytes;
-    /* The part of `requested_bytes` that exceeds the pages in use.  If the store keeps its spare
+    /* `requested_bytes` minus the size of the pages in use.  If the store keeps its spare disk
      * blocks in a separate file (ballast.h), that file must hold this many bytes. */
     atomic_uint_fast64_t requested_spare_bytes;
     /* After the file system has refused an allocation, store_space.was_refused stays true until
@@ -64,12 +65,14 @@ void allocation_start(struct allocation *allocation, MDB_env *env);
  * when the data file is about to be replaced. */
 void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
 
-/* Returns the amount by which the file grows at a time.  The store also keeps one such step as a
- * reserve that it does not report to the node. */
+/* Returns the amount by which the file grows at a time.  The store also keeps a reserve of this
+ * size, which it leaves out of the space that it reports to the node. */
 uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env);
 
-/* Returns the number of bytes by which the file grows at a time.  This is also the size of the
- * tail, a reserve of blocks that is not reported to the node. */
+/* Tries to allocate disk blocks for the first `bytes` of the data file, leaving at least
+ * `disk_left_bytes` free on the disk.  Returns the offset up to which LMDB may now write, which can
+ * be less than `bytes`.  On a copy-on-write file system, allocates nothing and returns the size of
+ * LMDB's map. */
 uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t bytes,
                          uint64_t disk_left_bytes);
 /* Extends the file's length to at least `bytes`, but not beyond the disk space that is allocated
@@ -95,8 +98,8 @@ bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t
 /* Returns true if a copy-on-write file system is so full that the blocks of recently freed LMDB
  * pages should be given back to it. */
 bool allocation_wants_free_pages(const struct allocation *allocation, MDB_env *env);
-/* Allocates the blocks that the event loop has asked for with allocation_request.  Also reserves
- * again the blocks that were released to make room for earlier writes. */
+/* Allocates the disk blocks that the event loop has asked for with allocation_request.  Also
+ * refills the reserve of disk blocks, if earlier writes have used some of it. */
 void allocation_maintain(struct allocation *allocation, MDB_env *env);
 
 /* ---- Call these only on the event loop's thread. */
@@ -114,8 +117,9 @@ uint64_t allocation_disk_without(MDB_env *env);
 
 /* ---- Any thread may call this. */
 
-/* Returns the size of the largest snapshot that the data directory `path` can receive.  If the old
- * state may be removed first to make room, pass its size as `removed_bytes`.  Otherwise pass 0. */
+/* Returns the size of the largest snapshot that fits into the data directory `path`.  If the node's
+ * current state file may be deleted first to make room, pass that file's size as `removed_bytes`.
+ * Otherwise pass 0. */
 uint64_t allocation_for_snapshot(const char *path, uint64_t map_bytes, uint64_t removed_bytes);
 
 #endif

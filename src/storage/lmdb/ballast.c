@@ -108,8 +108,9 @@ static int shorten(const char *path, uint64_t length)
     return truncate(name, (off_t)length) == 0 ? 0 : errno;
 }
 
-/* Removes the ballast file, and returns true on success.  btrfs makes the freed blocks available
- * only with its next commit, so syncfs forces one. */
+/* Removes the ballast file, a placeholder that reserves disk blocks, and returns true on success.
+ * btrfs makes the freed blocks available only when it next commits its own transaction, so syncfs
+ * is called to force that commit. */
 static bool remove_and_sync(const char *path)
 {
     int code = 0;
@@ -134,9 +135,9 @@ uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
             if (code == 0)
                 made += piece_bytes;
         }
-        /* If the ballast (the file that reserves disk space) does not fit even at the smaller size,
-         * the file system is full again.  Retry with one piece less than did fit, to leave space
-         * for the caller's write. */
+        /* The loop above has rebuilt the ballast, the file that reserves disk space.  If it failed
+         * before reaching `target`, the file system is full again.  Then retry with one piece less
+         * than the amount that fitted, to leave space for the caller's write. */
         if (code != 0)
             target = excess(made, piece_bytes);
         if (made == 0)

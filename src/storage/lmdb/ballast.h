@@ -1,10 +1,12 @@
 /* ballast.h - manages the ballast, a filler file next to data.mdb that reserves disk space for a
- * store.  On a copy-on-write file system, overwriting a block needs a new block, so data.mdb cannot
- * reserve that space itself.
+ * store.  On a copy-on-write file system, even overwriting a block needs a new block, so
+ * preallocating data.mdb would not reserve any space.
  *
  * `path` is the directory of the store's LMDB environment.  The ballast grows and shrinks in pieces
- * of `piece_bytes`.  No descriptor stays open between calls, because removing the file must free
- * its blocks.  Any thread may shrink the ballast. */
+ * of `piece_bytes`.  Any thread may shrink it.
+ *
+ * No file descriptor stays open between calls, because an open descriptor would keep the blocks
+ * from being freed when the file is removed. */
 #ifndef STORAGE_LMDB_BALLAST_H
 #define STORAGE_LMDB_BALLAST_H
 
@@ -15,7 +17,8 @@
 /* Creates an empty ballast file (a placeholder that reserves disk blocks), unless it already
  * exists.  Returns 0 or an errno. */
 int ballast_create(const char *path);
-/* Empties the ballast file if it has holes, for example after a sparse copy. */
+/* Empties the ballast file if it has holes, which reserve no disk blocks.  That happens, for
+ * example, if the data directory was copied with a tool that makes files sparse. */
 void ballast_empty_if_sparse(const char *path);
 /* Returns the length of the ballast file, or 0 if the file does not exist. */
 uint64_t ballast_bytes(const char *path);

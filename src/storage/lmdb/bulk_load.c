@@ -61,8 +61,8 @@ enum err bulk_load_step(struct bulk_load *load)
     return lmdb_err(load->txn.code);
 }
 
-/* bulk_load_open preallocated disk blocks from an estimate of the size.  Truncating the file to its
- * current length frees the unused blocks beyond its end. */
+/* The ftruncate below keeps the file's length, but frees the disk blocks beyond its end.
+ * bulk_load_open preallocated those blocks from an estimate of the final size. */
 enum err bulk_load_finish(struct bulk_load *load, uint64_t spare_bytes)
 {
     if (lmdb_txn_commit(&load->txn) != 0)

@@ -5,16 +5,19 @@
  * a lack of space shows up as MDB_MAP_FULL before anything is written, and the transaction can be
  * retried later.
  *
- * On a copy-on-write file system, writing the pages can still fail.  That failure has touched only
- * free pages, so the transaction can be retried too.  A failed fdatasync or meta page write,
- * however, must end the process.  LMDB returns the same error in both cases, so the committer tells
- * them apart by counting the calls of fdatasync.
+ * On a copy-on-write file system, a commit can still run out of space, at two points:
+ *   - While it writes the data pages.  Only free pages have been touched by then, so the
+ *     transaction can be retried.
+ *   - In the fdatasync or the meta page write that follow.  The process must then end.
  *
- * A large delete has a further problem.  LMDB's free list stores all pages that one commit frees in
- * a single row.  For more than about 500 pages, that row needs adjacent free pages, which a full
- * file may lack.  As a last resort, the committer commits the transaction without that row.
- * Several small commits then add the freed pages to the free list.  Until they do, the pages are
- * *unlisted*.  If the process crashes in between, the next start finds the unlisted pages by
+ * LMDB returns the same error in both cases.  To tell them apart, the committer checks whether LMDB
+ * has called fdatasync yet.
+ *
+ * A large delete has a further problem.  LMDB records all pages that one commit frees in a single
+ * row of its free list.  For more than about 500 pages, that row needs adjacent free pages, which a
+ * full file may lack.  As a last resort, the committer commits the transaction without that row.
+ * Several small commits then add the freed pages to the free list.  Until then, these pages are
+ * called *unlisted*.  If the process crashes in between, the next start finds the unlisted pages by
  * checking the whole file. */
 #include "committer.h"
 
@@ -115,14 +118,14 @@ static struct effect measure(const struct committer *committer, MDB_txn *txn)
     uint64_t used = lmdb_used_bytes(txn, all, ENV_DBS_MAX);
     uint64_t freed = lmdb_private_count_freed(txn) * lmdb_page_bytes(committer->env);
     /* Each page that the transaction writes either increases the number of pages in use, or
-     * replaces a page that the transaction frees.  So the bytes written are the growth plus the
-     * freed bytes, plus the list of freed pages. */
+     * replaces a page that the transaction frees.  So the bytes written are the sum of the growth,
+     * the freed bytes, and the size of the list in which LMDB records the freed pages. */
     uint64_t written = excess(used + freed, committer->used_bytes) + free_list_bytes(txn);
     return (struct effect){ .used_bytes = used, .freed_bytes = freed, .written_bytes = written };
 }
 
-/* Claims the disk blocks for `effect->written_bytes`.  If the disk lacks them, makes `txn` fail
- * with ENOSPC and returns false. */
+/* Reserves the disk blocks that `txn` will write (`effect->written_bytes`).  If the disk has too
+ * few free blocks, makes `txn` fail with ENOSPC and returns false. */
 static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struct effect *effect)
 {
     effect->was_refused =
@@ -133,8 +136,11 @@ static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struc
 }
 
 /* Commits `txn`.  If the file cannot get the disk blocks that `txn` needs, marks `txn` as failed
- * instead.  `used` is the return value of the committer_build_fn: the size of the pages in use
- * after `txn`, or 0 if `txn` may use the reserved blocks. */
+ * instead.
+ *
+ * `used` comes from the committer_build_fn, and is the size of the pages in use after `txn`.  A
+ * `used` of 0 instead allows `txn` to take the blocks that are reserved for transactions that free
+ * space. */
 static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn, uint64_t used,
                               enum attempt attempt, struct effect *effect)
 {
@@ -148,10 +154,12 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     uint64_t disk_left_bytes = attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0;
     uint64_t owned = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);
     bool grows = end > (info.me_last_pgno + 1) * page;
-    /* The last `tail` bytes of the allocated blocks are reserved for transactions that free space.
-     * Such a transaction may already have moved the end of the file into the reserve.  So if this
-     * transaction does not grow the file, it only has to leave `tail` bytes unused anywhere in the
-     * file. */
+    /* The last `tail` bytes of the allocated blocks are a reserve for transactions that free space.
+     * Normally, any other transaction must end before the reserve.
+     *
+     * But an earlier transaction that freed space may already have extended the file into the
+     * reserve.  So a transaction that does not grow the file only has to leave `tail` bytes unused,
+     * anywhere in the file. */
     uint64_t occupied = grows ? end : used;
     bool may_take_tail = used == 0;
     bool takes_tail = occupied + tail > owned;
@@ -162,10 +170,10 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     *effect = measure(committer, txn->txn);
     if (!begin_write(committer, txn, effect))
         return;
-    /* LMDB never writes a page that a transaction has both added and freed, so the commit may leave
-     * the file shorter than `end`.  A page beyond the end of the file makes the file look
-     * truncated, unless the page is in the free list.  ATTEMPT_FREE_LATER keeps freed pages out of
-     * that list for now.  So extend the file here. */
+    /* Extend the file to `end`, because the commit alone may leave it shorter: LMDB never writes a
+     * page that the transaction has both added and freed.  A missing page makes the file look
+     * truncated, unless that page is in LMDB's free list.  With ATTEMPT_FREE_LATER, the freed pages
+     * are kept out of the free list for now. */
     if (grows || attempt == ATTEMPT_FREE_LATER)
         allocation_lengthen(&committer->allocation, env, end);
     size_t unlisted_before = committer->n_unlisted;
@@ -181,8 +189,11 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
 }
 
 /* Returns true if LMDB has certainly not called fdatasync since paced_flush_count returned
- * `count_before`.  If the count is still 0, LMDB might be bypassing our wrapper that counts the
- * calls.  To rule that out, this function forces an fdatasync and checks that it is counted. */
+ * `count_before`.
+ *
+ * The count comes from our own wrapper of fdatasync.  A count of 0 proves nothing, because LMDB
+ * might be bypassing the wrapper.  In that case, this function makes LMDB call fdatasync, and
+ * checks that the call is counted. */
 static bool no_flush_has_begun(MDB_env *env, uint64_t count_before)
 {
     if (paced_flush_count() != count_before)
@@ -249,16 +260,19 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
     return txn;
 }
 
-/* Some freed pages may not be in LMDB's free list yet (`unlisted`).  Returns how many of them the
- * next commit should add.  The commit's whole list must fit in one page, and the commit frees some
- * pages itself, so the added page numbers may fill only half a page. */
+/* `unlisted` holds the free pages that are not in LMDB's free list yet.  Returns how many of them
+ * the next commit should add to that list.
+ *
+ * The page numbers that one commit adds must all fit into one page.  The commit also frees some
+ * pages of its own, so the numbers from `unlisted` may fill only half a page. */
 static size_t pages_to_list(const struct committer *committer)
 {
     return MIN(committer->n_unlisted, lmdb_page_bytes(committer->env) / 2 / sizeof(size_t));
 }
 
-/* A committer_build_fn that changes no data.  It only takes some of the free pages that are not yet
- * in LMDB's free list (`committer->unlisted`), and adds them to that list. */
+/* A committer_build_fn that changes no data.  The transaction's only purpose is to add free pages
+ * to LMDB's free list.  It adds some of the pages in `committer->unlisted`, which are free but not
+ * yet on that list. */
 static uint64_t build_release(void *arg, struct lmdb_txn *txn, enum attempt attempt)
 {
     const struct committer *committer = arg;
@@ -288,8 +302,8 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
 {
     struct lmdb_txn txn = { .code = MDB_MAP_FULL };
     committer->commit_us = 0;
-    /* `blocked` means that the previous write did not fit.  The attempts before ATTEMPT_ALL_SPACE
-     * have then failed already, so skip them. */
+    /* If `blocked` is set, the previous write did not fit.  Go straight to ATTEMPT_ALL_SPACE,
+     * because the earlier kinds of attempt have already failed for that write. */
     enum attempt attempt = committer->blocked ? ATTEMPT_ALL_SPACE : first;
     for (; txn.code != 0 && attempt < ATTEMPT_ALL_SPACE; attempt++)
         txn = try_commit(committer, attempt, build, arg);
@@ -297,8 +311,9 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
         committer_release_pages(committer);
         txn = try_commit(committer, ATTEMPT_ALL_SPACE, build, arg);
     }
-    /* If the changes fit and only the commit failed, there was no space for LMDB's list of freed
-     * pages.  Retry, and record those pages in later commits. */
+    /* If the changes themselves fitted and only the commit failed, there was no space for LMDB's
+     * list of the pages that the transaction freed.  Retry, and leave it to later commits to add
+     * those pages to the free list. */
     if (txn.code == MDB_MAP_FULL && txn.committing)
         txn = try_commit(committer, ATTEMPT_FREE_LATER, build, arg);
     if (txn.code == 0)

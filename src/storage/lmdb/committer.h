@@ -17,7 +17,8 @@
  * retry adds the next of these remedies. */
 enum attempt {
     ATTEMPT_FIRST,
-    /* The store cuts large rows into parts, so that no row needs adjacent free pages. */
+    /* The store cuts large rows into parts of at most one page, so that no row needs adjacent free
+     * pages. */
     ATTEMPT_SINGLE_PAGES,
     /* The transaction may also use the pages that the previous commit freed, and the last 16 MiB of
      * the disk. */
@@ -31,8 +32,8 @@ struct committer {
     const char *name; /* The store's name for messages: "log" or "state". */
     MDB_env *env;
     struct allocation allocation;
-    /* True if the last committer_write failed for lack of space.  The event loop reads this
-     * field. */
+    /* True if the last committer_write failed for lack of space.  It is atomic because the event
+     * loop reads it from another thread. */
     atomic_bool blocked;
     uint64_t commit_us;  /* The time that the last committer_write spent in LMDB's commits. */
     uint64_t used_bytes; /* The size of the pages in use after the last commit. */
@@ -43,24 +44,24 @@ struct committer {
     size_t n_unlisted;
 };
 
-/* A callback that makes a transaction's changes in `txn`.  It is called again for each attempt.
- * Returns the total size of the pages in use after the changes.
+/* A callback that makes a transaction's changes in `txn`.  It is called again each time the commit
+ * is retried.  Normally it returns the total size of the pages in use after the changes.
  *
- * The end of the file's allocated space is reserved for transactions that free space.  The callback
- * returns 0 instead of the size to let its transaction use this reserve. */
+ * It may return 0 instead.  The transaction is then allowed to use the end of the file's allocated
+ * space, which is reserved for transactions that free space. */
 typedef uint64_t committer_build_fn(void *arg, struct lmdb_txn *txn, enum attempt attempt);
 
-/* Attaches the committer to `env`.  `used_bytes` is the size of the pages in use in `env`.
- * `committer` must be zeroed, unless it was attached before and `env` replaces the previous
- * file. */
+/* Attaches the committer to `env`.  `used_bytes` is the size of the pages in use in `env`.  Zero
+ * `*committer` before the first call.  Do not zero it when attaching it again, to a file that
+ * replaces the previous one. */
 void committer_attach(struct committer *committer, const char *name, MDB_env *env,
                       uint64_t used_bytes);
 void committer_fini(struct committer *committer);
 
-/* Builds a transaction with `build` and commits it.  If the transaction does not fit, it is retried
- * with the further remedies of enum attempt; `first` is the attempt to start with.  Returns true
- * when the transaction is durable.  Returns false, with nothing changed, if there is no space for
- * it now.  Any other failure ends the process. */
+/* Builds a transaction with `build` and commits it.  If it fails for lack of space, it is retried
+ * with each later value of enum attempt, starting from `first`.  Returns true once the transaction
+ * is durable.  Returns false, with nothing changed, if there is no space for it now.  Any other
+ * failure ends the process. */
 MUST_CHECK bool committer_write(struct committer *committer, enum attempt first,
                                 committer_build_fn *build, void *arg);
 /* Lets LMDB reuse the pages that the last write freed.  LMDB reuses freed pages only after a

@@ -1,6 +1,10 @@
 /* copy_on_write.c - on a copy-on-write file system, makes sure that each commit finds the new disk
- * blocks that it needs.  To that end it moves blocks between the file system's free space, the free
- * pages of the store's data file, and the ballast, a file that only reserves blocks (ballast.h). */
+ * blocks that it needs.
+ *
+ * To that end, it moves blocks between three places:
+ *   - the file system's free space;
+ *   - the free pages of the store's data file;
+ *   - the ballast, a file that exists only to reserve blocks (ballast.h). */
 #include "copy_on_write.h"
 
 #include "../disk_size.h"
@@ -25,8 +29,9 @@
 #include <unistd.h>
 
 enum {
-    /* The ballast is a file that reserves disk space for commits.  Its minimum size is `step_bytes`
-     * plus this much, so that deletes can still be written when the disk is full. */
+    /* The ballast is a file that reserves disk space for commits, and is resized in steps.  Its
+     * minimum size is one step plus this much, so that deletes can still be written when the disk
+     * is full. */
     BALLAST_FOR_DELETES_BYTES = DISK_RESERVE_BYTES / 4,
     RETRY_MS = 1000, /* The pause before asking again for blocks that the file system refused. */
 };
@@ -70,9 +75,9 @@ static uint64_t assumed_free_bytes(uint64_t reported_bytes)
     return is_near_quota ? MIN(reported_bytes, NEAR_QUOTA_FREE_BYTES) : reported_bytes;
 }
 
-/* Returns how much free disk space a write needs in addition to its pages.  LMDB writes its header
- * page last, after it has flushed the commit's other pages.  Running out of space at that point
- * would end the process. */
+/* Returns how much free disk space a write needs in addition to its pages.  The margin is for
+ * LMDB's header page, which LMDB writes last, after it has flushed the commit's other pages.
+ * Running out of space at that point would end the process. */
 static uint64_t header_margin(const struct copy_on_write *blocks)
 {
     return blocks->step_bytes / 2;
@@ -96,9 +101,9 @@ static void shrink_ballast(struct copy_on_write *blocks, MDB_env *env, uint64_t 
  * `step_bytes`.  Leaves at least `step_bytes` of the disk free for upcoming writes.  Returns 0 or
  * an errno.
  *
- * The disk may have a quota that disk_size_of cannot see.  Then the ballast grows until it gets
- * EDQUOT, and leaves no room for writes.  In that case this function releases one piece, and does
- * not try again for RETRY_MS. */
+ * The disk may have a quota that disk_size_of cannot see.  The ballast then grows until an
+ * allocation fails with EDQUOT, which leaves no room for writes.  So after EDQUOT this function
+ * shrinks the ballast by one piece, and does not try to grow it again for RETRY_MS. */
 static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
 {
     const char *path = lmdb_path(env);
@@ -162,7 +167,8 @@ static void return_free_pages(struct copy_on_write *blocks, MDB_env *env)
 static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
     enum {
-        /* Normally the threshold is a quarter of the free space that exceeds DISK_RESERVE_BYTES. */
+        /* Normally the threshold is a quarter of the free space, not counting
+         * DISK_RESERVE_BYTES. */
         AMPLE_DISK_DIVISOR = 4,
         SHORT_DISK_DIVISOR =
             16, /* On a nearly full disk, the threshold is 1/16 of the free space, up to 1 MiB. */
@@ -179,8 +185,9 @@ static void return_free_pages_if_due(struct copy_on_write *blocks, MDB_env *env)
         return_free_pages(blocks, env);
 }
 
-/* The commit that releases free pages itself frees a few more.  So ignore any amount below
- * header_margin.  Otherwise, on a full disk, each releasing commit would trigger another. */
+/* Making free pages returnable takes a commit, and that commit itself frees a few more pages.  On a
+ * full disk, each such commit would then trigger another.  To prevent that, ignore any amount below
+ * header_margin. */
 bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env *env)
 {
     return blocks->unreturned_bytes >= header_margin(blocks) &&
@@ -201,7 +208,8 @@ void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t st
     blocks->least_bytes = step_bytes + (is_small ? step_bytes : BALLAST_FOR_DELETES_BYTES);
     blocks->wanted_bytes = ballast_bytes(path) + beyond_length;
     blocks->regrow_ms = 0;
-    /* It is not known yet which pages are free, so assume that all of them may be. */
+    /* It is not known yet which pages are free.  So assume that the whole file may consist of free
+     * pages whose blocks can be returned to the file system. */
     blocks->unreturned_bytes = file.block_bytes;
     blocks->returned_before = 0;
     resize_ballast(blocks, env);
@@ -212,9 +220,9 @@ bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t byt
     uint64_t wanted_before = blocks->wanted_bytes;
     blocks->wanted_bytes = MAX(wanted_before, bytes);
     resize_ballast(blocks, env);
-    /* If the ballast could not grow to `bytes`, stop wanting the missing part.  Otherwise the
-     * ballast would take any disk space that is freed later, even when no write needs that space
-     * any more. */
+    /* The ballast is the file that reserves spare disk space.  If it could not grow to `bytes`,
+     * lower its target size again.  Otherwise the ballast would take any disk space that is freed
+     * later, even when no write needs that space any more. */
     blocks->wanted_bytes = MAX(wanted_before, blocks->spare_bytes);
     return_free_pages_if_due(blocks, env);
     return blocks->spare_bytes >= bytes;
@@ -242,22 +250,25 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
 {
     bool has_failed = code != 0;
     note_refusal(blocks, code);
-    /* Punch holes for all free pages again, because the failed write may have filled some. */
+    /* The failed write may have allocated disk blocks for free pages whose blocks were already
+     * returned to the file system.  So forget what was returned, to make return_free_pages punch
+     * holes for all free pages again. */
     if (has_failed)
         blocks->returned_before = 0;
     return_free_pages(blocks, env);
 
     uint64_t needed = bytes + header_margin(blocks);
     uint64_t ballast = ballast_bytes(lmdb_path(env));
-    /* If a write has failed for lack of space, the file system's report of its free space is wrong.
-     * In that case, assume that no space is free. */
+    /* If a write has just failed for lack of space, do not trust the free space that the file
+     * system reports.  Assume that no space is free. */
     uint64_t missing = has_failed ? MIN(needed, ballast) : excess(needed, unclaimed_bytes(env));
     if (missing > ballast)
         return false;
     if (missing > 0)
         shrink_ballast(blocks, env, ballast - missing);
-    /* Call return_free_pages again for its syncfs.  Without the syncfs, the next
-     * copy_on_write_begin_write would not see the released blocks as free space. */
+    /* This second call to return_free_pages is only for the syncfs that it does.  Otherwise the
+     * next copy_on_write_begin_write would not see the blocks that were just released as free
+     * space. */
     if (!has_failed)
         return_free_pages(blocks, env);
     publish_ballast(blocks, env);
@@ -271,11 +282,12 @@ void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_
     blocks->unreturned_bytes += freed_bytes;
     return_free_pages_if_due(blocks, env);
 
-    /* The ballast is the filler file that reserves disk space.  While the disk has plenty of free
-     * space, the data file grows into that space, and the ballast keeps its size.  When the free
-     * space nears DISK_RESERVE_BYTES, the ballast shrinks by as much as the data has grown.  The
-     * shrinking begins DATA_FILE_STEP_BYTES above the reserve, so that the node's other store (log
-     * or state) can still allocate space. */
+    /* Adjust the ballast, the filler file that reserves disk space.  While the disk has plenty of
+     * free space, the ballast keeps its size.  Once the free space nears DISK_RESERVE_BYTES, the
+     * ballast shrinks by as much as the data has grown.
+     *
+     * The shrinking begins DATA_FILE_STEP_BYTES above that reserve.  The log and the state share
+     * the disk, and this margin lets the other of the two stores still allocate space. */
     uint64_t free_bytes = assumed_free_bytes(disk_free_bytes(env));
     uint64_t deficit = excess(DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES, free_bytes);
     blocks->wanted_bytes = excess(blocks->wanted_bytes, MIN(grown_bytes, deficit));
@@ -290,8 +302,9 @@ bool copy_on_write_wait_for_lock_page(const char *file)
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
     const char *path = dirname(copy);
-    /* Create the ballast, the file that reserves disk space.  Even if it stays empty, its presence
-     * makes the store use the copy-on-write strategy when the store is next opened. */
+    /* Create the ballast, a file that only reserves disk space.  Even an empty ballast is useful:
+     * when the store is next opened, the file's presence tells it to reserve space as on a
+     * copy-on-write file system. */
     int code = ballast_create(path);
     if (code != 0 && !lmdb_is_disk_full(code))
         return false;

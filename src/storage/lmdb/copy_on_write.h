@@ -1,16 +1,17 @@
 /* copy_on_write.h - reserves disk space for a store on a copy-on-write file system, such as btrfs
- * or ZFS.  This is the second of the two strategies in allocation.h.
+ * or ZFS.  allocation.h chooses between this strategy and the one for other file systems.
  *
  * On these file systems even an overwrite needs new blocks, so preallocating the data file does not
- * guarantee that a write succeeds.  A separate file without contents, the *ballast* (ballast.h),
- * holds the space instead.  It is shortened just before a write that would not fit on the disk
- * otherwise.  The blocks of the data file's free pages are useless to the store, so it punches
- * holes there to return them to the file system.
+ * guarantee that a write succeeds.  Instead, the store reserves space with a separate placeholder
+ * file, the *ballast* (ballast.h).  When a write would not fit on the disk, the store shortens the
+ * ballast just before the write.
+ *
+ * For the same reason, the store gains nothing by keeping the blocks of LMDB's free pages.  It
+ * returns them to the file system by punching holes into the data file.
  *
  * For example, a commit will write 3 MiB, plus half a MiB for LMDB's header, and the disk has 1 MiB
  * free.  That is 2.5 MiB too little, so the ballast shrinks by three pieces of 1 MiB.  After the
- * commit, the pages that it freed become holes, and the ballast grows again by as much as the disk
- * allows.
+ * commit, the freed pages become holes, and the ballast grows again by as much as the disk allows.
  *
  * Call these functions only on the store's writer thread, unless their comments say otherwise. */
 #ifndef STORAGE_LMDB_COPY_ON_WRITE_H
@@ -26,8 +27,8 @@ struct copy_on_write {
     /* The ballast, a filler file that reserves disk space, grows and shrinks in pieces of this
      * size. */
     uint64_t step_bytes;
-    /* The smallest size of the ballast (the file that reserves disk space) with which the node can
-     * still store a vote and apply deletes. */
+    /* The ballast is a filler file that reserves disk space.  This is the least that it must
+     * reserve so that the node can still store a vote and apply deletes. */
     uint64_t least_bytes;
     /* The target size of the ballast file.  The file grows to this size whenever the disk has
      * room. */
@@ -54,9 +55,10 @@ struct copy_on_write {
     size_t returned_before;
 };
 
-/* Releases the disk blocks that the data file holds beyond its length, and gives that space to the
- * ballast, a separate file that reserves disk space.  Creates the ballast if it is missing.
- * `is_small` is true on a witness, which writes only a few pages. */
+/* Sets up the ballast, a separate file that reserves disk space, and creates that file if it is
+ * missing.  If the data file has blocks preallocated beyond its end, frees them and grows the
+ * ballast by the same amount.  `is_small` is true on a witness (a voter without data), which writes
+ * only a few pages. */
 void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
                          bool is_small);
 
@@ -85,10 +87,12 @@ void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_
  * system.  The threshold falls as the disk fills up. */
 bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env *env);
 
-/* LMDB writes to its lock file through a memory map, which raises SIGBUS if a copy-on-write disk is
- * full.  The signal handler then calls this function, on any thread, with the path of the lock
- * file.  The function frees disk space by shrinking the ballast (a file that only reserves space),
- * or else waits a second.  Returns true if the write should be retried. */
+/* LMDB writes to its lock file through a memory map.  If a copy-on-write file system is full, such
+ * a write raises SIGBUS.  The signal handler then calls this function, on any thread, with the path
+ * of the lock file.
+ *
+ * The function frees disk space by shrinking the ballast, a file that only reserves space.  If that
+ * frees nothing, it waits a second.  Returns true if the write should be retried. */
 bool copy_on_write_wait_for_lock_page(const char *file);
 
 #endif

@@ -1,4 +1,5 @@
-/* data_file.c - measures data.mdb with fstat, because LMDB knows only pages, and not blocks. */
+/* data_file.c - measures data.mdb with fstat.  LMDB only counts its pages, and does not know how
+ * many disk blocks the file occupies. */
 #include "data_file.h"
 
 #include "lmdb_env.h"

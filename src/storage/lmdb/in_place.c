@@ -29,13 +29,15 @@ static int allocate(int fd, uint64_t from, uint64_t to)
 void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
 {
     struct data_file file = data_file_of(env);
-    /* `block_bytes` includes the blocks that the file system uses for the file's metadata.
-     * Rounding down to whole steps leaves those blocks out. */
+    /* Work out how many bytes are already allocated for the file's data.  `block_bytes` is slightly
+     * too high, because it includes the file system's metadata for the file.  Space is allocated in
+     * multiples of `step_bytes`, so rounding down removes the metadata. */
     uint64_t owned = MAX(file.length, file.block_bytes / step_bytes * step_bytes);
-    /* A file that was copied may have holes, which this allocation fills. */
+    /* If the data file was created by copying, it may be sparse.  This allocation fills the
+     * holes. */
     blocks->refusal = allocate(file.fd, 0, owned);
-    /* On a full XFS, the allocation fails even if the file has no holes.  So also check the file's
-     * block count. */
+    /* On a full XFS, the allocation fails even if the file has no holes.  So a failure indicates
+     * holes only if the file's blocks also cover less than `owned` bytes. */
     bool has_holes = blocks->refusal != 0 && data_file_of(env).block_bytes < owned;
     if (has_holes) {
         off_t first_hole = lseek(file.fd, 0, SEEK_HOLE);
@@ -49,8 +51,8 @@ void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, u
 {
     struct data_file file = data_file_of(env);
     uint64_t end = roundup(MAX(bytes, file.length), step_bytes);
-    /* The free space is checked first, because a fallocate that fails on ext4 keeps the blocks that
-     * it got, and so fills the disk. */
+    /* Check the free space before calling fallocate.  On ext4, a fallocate that fails keeps the
+     * blocks that it has already allocated, and so leaves the disk full. */
     uint64_t new_bytes = excess(end, file.block_bytes);
     bool fits = new_bytes + disk_left_bytes <= disk_size_of(file.fd).free_bytes;
     int refusal = fits ? allocate(file.fd, blocks->owned_bytes, end) : ENOSPC;
@@ -59,8 +61,9 @@ void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, u
         blocks->owned_bytes = end;
 }
 
-/* A file system without a size limit, such as ramfs, also ignores fallocate.  It is never full, so
- * that does not count as ineffective. */
+/* Preallocation is ineffective if the file has fewer blocks than fallocate claimed to give it.  A
+ * file system without a size limit, such as ramfs, is an exception: it ignores fallocate too, but
+ * it is never full. */
 bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env)
 {
     struct data_file file = data_file_of(env);
@@ -76,8 +79,8 @@ int in_place_prepare(int fd, uint64_t bytes)
         return errno;
     if (excess(end, (uint64_t)file.st_blocks * DEV_BSIZE) > disk_size_of(fd).free_bytes)
         return ENOSPC;
-    /* Allocate `step` bytes at a time, because btrfs can free the blocks of one allocation only all
-     * at once. */
+    /* Allocate in pieces of `step` bytes.  btrfs can free an allocation only as a whole, so it
+     * could never free part of a single large one. */
     int code = 0;
     for (uint64_t at = 0; code == 0 && at < end; at += step)
         code = allocate(fd, at, at + step);

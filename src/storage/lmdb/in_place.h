@@ -1,9 +1,11 @@
-/* in_place.h - holds disk space for a store on a file system that overwrites blocks in place, such
- * as ext4.  This is the first of the two strategies of allocation.h.
+/* in_place.h - reserves disk space for a store on a file system that overwrites blocks in place,
+ * such as ext4.  Copy-on-write file systems need another strategy, and allocation.h chooses between
+ * the two.
  *
- * On such a file system, writing to a block that a file already has cannot fail for lack of space.
- * So the data file itself holds the space: fallocate gives it blocks ahead of LMDB's writes, from
- * its start and without holes.  The file never gives a block back. */
+ * If blocks are overwritten in place, writing to a block that a file already has cannot fail for
+ * lack of space.  So the data file itself holds the reserved space.  Before LMDB needs the blocks,
+ * fallocate allocates them, from the start of the file and without holes.  The file never gives a
+ * block back. */
 #ifndef STORAGE_LMDB_IN_PLACE_H
 #define STORAGE_LMDB_IN_PLACE_H
 
@@ -12,7 +14,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Only the store's writer thread changes these fields.  The event loop reads them. */
+/* Tracks which part of the store's data file has disk blocks allocated.  Only the store's writer
+ * thread changes these fields.  The event loop reads them. */
 struct in_place {
     atomic_uint_fast64_t owned_bytes; /* The file has blocks from its start up to this offset. */
     atomic_int refusal;               /* The errno of the last allocation, or 0 if it succeeded. */

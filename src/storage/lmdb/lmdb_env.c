@@ -50,8 +50,8 @@ enum err storage_check_maps(const struct storage_options *options, char *message
     uint64_t state = options->state_map_bytes > 0 ? options->state_map_bytes : lmdb_map_default();
     uint64_t smaller = MAX(MIN(log, state), map_min);
     uint64_t larger = MAX(MAX(log, state), map_min);
-    /* A third file is mapped while it is built to replace the log or the state, so count the larger
-     * map twice. */
+    /* Up to three files are mapped at once: the log, the state, and a new file that is being built
+     * to replace one of them.  So count the larger map twice. */
     uint64_t all_maps = smaller + 2 * larger;
     uint64_t needed = all_maps / MAPS * ADDRESS_SPACE_SHARES;
     bool smaller_maps_fit = ADDRESS_SPACE_SHARES * map_min <= memory_address_space();
@@ -160,7 +160,8 @@ enum err storage_fail_code(char *message, int code, const char *what, const char
 {
     enum err err = lmdb_err(code);
     if (err == ERR_NOT_FOUND) {
-        /* Callers get here only if the item must exist, so its absence is damage. */
+        /* This function is called only for files or records that must exist, so a missing one means
+         * damage. */
         err = ERR_CORRUPT;
     }
     if (err == ERR_NO_SPACE) {

@@ -133,8 +133,8 @@ void lmdb_txn_fail(struct lmdb_txn *txn, int code)
     if (txn->code != 0 || code == 0)
         return;
     check(txn, code);
-    /* check() may have turned EIO into ENOSPC, which is meant for errors from LMDB.  This error
-     * comes from our caller, so store it unchanged. */
+    /* check() may have turned EIO into ENOSPC.  That correction is meant only for errors from LMDB.
+     * This error comes from our caller, so store the original code. */
     txn->code = code;
 }
 

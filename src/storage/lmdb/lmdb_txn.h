@@ -24,8 +24,8 @@ struct lmdb_txn {
     /* True once mdb_txn_commit has been called.  If this is set, an error in `code` comes from the
      * commit itself, and not from an earlier put or delete. */
     bool committing;
-    /* The caller sets this if it adds rows in ascending order, so that table_put tries MDB_APPEND
-     * for every table. */
+    /* The caller sets this if it adds rows in ascending order.  table_put then tries MDB_APPEND in
+     * every table, and not only in TABLE_REVISIONS. */
     bool appends;
     /* The cursor of each database, indexed by its handle, or NULL before its first use.  LMDB
      * closes them when the transaction ends. */
@@ -50,9 +50,10 @@ MDB_dbi lmdb_txn_database(struct lmdb_txn *txn, const char *name, unsigned flags
 MDB_cursor *lmdb_txn_cursor(struct lmdb_txn *txn, MDB_dbi dbi);
 void lmdb_txn_put(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, struct slice value);
 /* Stores `key` with a value of `size` bytes, and returns the value's buffer.  The caller must fill
- * the buffer before it uses `txn` again.  Returns NULL if the transaction has failed.  Set `last`
- * if the key is probably greater than all others.  LMDB then fills each page completely, instead of
- * splitting it in half. */
+ * the buffer before it uses `txn` again.  Returns NULL if the transaction has failed.
+ *
+ * Set `last` if the key is probably greater than all other keys in the database.  LMDB then fills
+ * each page completely, instead of splitting a full page in half. */
 unsigned char *lmdb_txn_reserve(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                 bool last);
 /* Deletes `key`.  It is not an error if the key does not exist. */
@@ -65,8 +66,9 @@ bool lmdb_txn_seek(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *key, struct 
  * failed. */
 bool lmdb_txn_move(struct lmdb_txn *txn, MDB_dbi dbi, MDB_cursor_op op, struct slice *key,
                    struct slice *value);
-/* Works like lmdb_txn_reserve if `key` is new.  If the key exists, it changes nothing and returns
- * NULL.  The existing row then becomes the database's current row, and *old is set to its value. */
+/* If `key` is new, adds a row and returns the space for its value, like lmdb_txn_reserve.  If the
+ * key exists, changes nothing and returns NULL.  *old is then set to the existing value, and the
+ * database's cursor is left on that row. */
 unsigned char *lmdb_txn_insert(struct lmdb_txn *txn, MDB_dbi dbi, struct slice key, size_t size,
                                bool last, struct slice *old);
 /* These two functions change the current row of `dbi`, which the last seek, move or insert has

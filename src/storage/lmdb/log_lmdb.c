@@ -53,8 +53,7 @@ enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
 
 struct bounds {
     raft_index compacted; /* The index of the last entry that was compacted away, or 0. */
-    /* The log numbers its LMDB values consecutively, so that it can detect a lost value.  This is
-     * the number for the next value. */
+    /* The indexes of the first and the last stored entry. */
     raft_index first, last;
     /* The sequence number for the next LMDB value that the log writes.  The values are numbered
      * consecutively, so that a lost one is noticed (log_row.h). */
@@ -76,8 +75,9 @@ struct log_lmdb {
     struct log_store base;
     const struct data_directory *directory;
     char path[ENV_PATH_MAX];
-    /* The environment that the writer thread uses.  After a defragmentation, `env` is the new file,
-     * while the event loop still reads the old file through `reading` until its next log_drain. */
+    /* The LMDB environment that the writer thread uses.  The event loop reads through `reading`.
+     * The two differ after a defragmentation: `env` is then the new file, while `reading` stays on
+     * the old file until the event loop next calls log_drain. */
     MDB_env *env;
     MDB_dbi log, meta; /* These handles are valid in both `env` and `reading`. */
     struct rewrite rewrite;
@@ -172,9 +172,10 @@ static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
 /* Replaces the log's files with a defragmented copy.  On success, `env` still reads the old file,
  * and must not be written again.  On error, nothing has changed.
  *
- * The copy gets a new lock file, because the old environment stays open for a moment.  A tool that
- * opens the log meanwhile must never combine the new lock file with the old data file.  LMDB opens
- * the lock file first, so this function renames the data file first. */
+ * The copy gets a new lock file, because `env` stays open for a moment and still uses the old one.
+ * A tool may open the log between the two renames, and must never get the new lock file with the
+ * old data file.  LMDB opens the lock file first, so renaming the data file first rules that
+ * out. */
 static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
                             enum shortage *shortage)
 {
@@ -283,8 +284,8 @@ static bool set_aside(struct log_lmdb *log, struct log_job *job)
 {
     char message[STORAGE_MESSAGE_MAX];
     enum err err = set_aside_entries(log->directory, log->env, log->log, &job->set_aside, message);
-    /* The job may still have to wait for space and run again.  Clear the request, so that the
-     * entries are not copied a second time. */
+    /* The job may still have to wait for space and run again.  So once the entries are copied,
+     * clear the job's request to set them aside, or they would be copied a second time. */
     if (err == OK)
         job->set_aside.what = SET_ASIDE_NOTHING;
     else if (err != ERR_NO_SPACE)
@@ -312,8 +313,8 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
     struct log_lmdb *log = group->log;
     log->bounds = group->before;
     log->single_pages = attempt >= ATTEMPT_SINGLE_PAGES;
-    /* If the earlier attempts have failed to fit the whole group of jobs, write only the first
-     * job. */
+    /* The attempts before ATTEMPT_ALL_SPACE found no space for the whole group of jobs.  So from
+     * that attempt on, write only the group's first job. */
     bool alone = attempt >= ATTEMPT_ALL_SPACE;
     group->entries = group->bytes = 0;
     group->end = group->first;
@@ -326,9 +327,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
-    /* Returning 0 lets this transaction use the spare pages that the file keeps for emergencies.  A
-     * transaction that appends no entries may use them, so that a node with a full log can still
-     * vote and compact. */
+    /* Return the size of the pages in use, or 0 to let this transaction use the spare pages that
+     * the file keeps for emergencies.  Only a transaction that appends no entries may use them, so
+     * that a node with a full log can still vote and compact. */
     return group->entries > 0 ? group->used : 0;
 }
 
@@ -394,7 +395,8 @@ static void work(void *arg, struct job_list *jobs, struct job_list *done)
     if (link == &log->rewrite.link) {
         log->rewrite.err = replace_file(log);
     } else {
-        /* Closing the removed file frees its disk blocks, which is too slow for the event loop. */
+        /* The job is to close the old log file, which a defragmentation has replaced and unlinked.
+         * Closing the file frees its disk blocks, which is too slow for the event loop. */
         lmdb_env_close(log->retired);
         log->retired = NULL;
     }
@@ -436,9 +438,9 @@ static void close_cursor(struct log_lmdb *log)
     log->cursor = NULL;
 }
 
-/* Delivers the finished jobs to the event loop, in order.  The order matters after a
- * defragmentation: the loop switches to the rewritten file before it sees any job that was written
- * only to that file. */
+/* Delivers the finished jobs to the event loop, in order.  The order matters because one of the
+ * jobs may be a defragmentation, which rewrites the log into a new file.  Later jobs are written
+ * only to the new file, so the loop must switch to that file before it sees them. */
 static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 {
     struct log_lmdb *log = self(store);

@@ -167,10 +167,11 @@ struct row_writer {
     struct lmdb_txn *txn;
     MDB_dbi dbi;
     raft_index last;
-    /* `part_size` is the maximum size of a part.  `unreserved` counts the row's remaining bytes,
-     * beyond the parts started so far. */
+    /* `part_size` is the maximum size of a part.  `unreserved` is the number of the row's bytes
+     * that will go into parts that have not been started yet. */
     size_t part_size, unreserved;
-    /* The next byte to write in the current part, which has `free_bytes` left. */
+    /* `at` points to the next byte to write in the current part, and `free_bytes` is the space left
+     * in that part. */
     unsigned char *at;
     size_t free_bytes;
 };
@@ -237,8 +238,9 @@ void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const 
     }
 }
 
-/* Deletes each row whose last entry has an index from `first` to `last`.  Returns the index of the
- * last entry that it deleted, or 0 if it deleted none. */
+/* A row may hold several log entries.  This function deletes each row whose last entry has an index
+ * from `first` to `last`.  Returns the index of the last deleted entry, or 0 if nothing was
+ * deleted. */
 static raft_index delete_rows(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last)
 {
     unsigned char buf[LOG_KEY_SIZE];
@@ -271,9 +273,11 @@ static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, r
 }
 
 /* Replaces `row`, which was just read, by a row with only its entries `first` to `last`.  The kept
- * entries must be at the row's beginning or at its end.  The new row is split into parts that each
- * fit into one page, because a full log may have no adjacent free pages.  Returns the part number
- * (log_row.number) with which the following row must begin. */
+ * entries must be at the row's beginning or at its end.
+ *
+ * The new row is stored as several LMDB values (parts) that each fit into one page, because a full
+ * log may have no adjacent free pages.  All parts in the log are numbered consecutively.  Returns
+ * the number that the first part of the next row must have (log_row.number). */
 static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
                     raft_index last)
 {
@@ -287,9 +291,10 @@ static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_
     struct blob *kept = blob_copy(row.records);
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
-    /* All parts in the log are numbered consecutively (log_row.h).  If the row keeps its end, its
-     * numbers must lead up to those of the next row.  Otherwise they must follow those of the
-     * previous row. */
+    /* A row is stored as one or more parts, and all parts in the log must be numbered consecutively
+     * (log_row.h).  If the row keeps its last entries, the new parts' numbers must end just before
+     * the next row's.  If it keeps its first entries, they must begin just after the previous
+     * row's. */
     bool keeps_end = last == row.last;
     uint32_t next = row.number + (keeps_end ? row.parts : parts_left(&writer));
     delete_rows(txn, dbi, row.last, row.last);

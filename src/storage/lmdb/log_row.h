@@ -1,18 +1,20 @@
-/* log_row.h - the rows of the LMDB database `log`.  A row holds consecutive log entries, and is
- * stored under the index of its last entry.  Its value has this layout, with sizes in bytes:
+/* log_row.h - the rows of the LMDB database `log`.
+ *
+ * A row holds several consecutive log entries.  LMDB rounds a large value up to whole pages, so one
+ * row wastes less space than separate entries would, and it takes only one disk write.  The row's
+ * value has this layout, with sizes in bytes:
  *
  *     number (4)   count (4)   size (4), record   size (4), record   ...
  *
- * LMDB rounds a large value up to whole pages, which must be adjacent.  Packing several entries
- * into one row wastes less space, and takes only one disk write.  But a file that cannot grow may
- * have only scattered free pages.  So a row can also be cut into parts of one page each.  An uncut
- * row counts as one part.  The LMDB key of a part has two big-endian fields:
+ * The pages of one LMDB value must be adjacent, but a file that cannot grow may have only scattered
+ * free pages.  So a row can be cut into parts of one page each.  An uncut row counts as one part.
+ * The LMDB key of a part has two big-endian fields:
  *
  *     index of the row's last entry (8)   65,535 minus the number of parts that follow (2)
  *
  * All parts in the log are numbered consecutively, modulo 2^32.  A row's `number` field holds the
- * number of its first part.  So the first and the last row tell how many parts the database must
- * have, and a lost row is noticed without a scan. */
+ * number of its first part.  The numbers in the first and the last row therefore tell how many
+ * parts the database must have, so a lost row is noticed without a scan. */
 #ifndef STORAGE_LMDB_LOG_ROW_H
 #define STORAGE_LMDB_LOG_ROW_H
 
@@ -26,9 +28,9 @@
 
 #include <lmdb.h>
 
-/* LOG_ROW_SIZE_MAX is chosen so that a full row takes exactly 16 pages of 4 KiB, including LMDB's
- * page header.  With this limit, new rows fit into the gaps that deleted rows leave.  Only a row
- * that holds a single log entry may be larger. */
+/* A row of LOG_ROW_SIZE_MAX bytes takes exactly 16 pages of 4 KiB, including LMDB's page header.
+ * LMDB needs adjacent pages for a row, so the size is limited to let new rows fit into the gaps
+ * that deleted rows leave.  A row may exceed the limit only if it holds a single log entry. */
 enum {
     LOG_ROW_SIZE_MAX = 64 * 1024 - LMDB_PAGE_HEADER_BYTES,
     LOG_KEY_SIZE = 10,
@@ -40,8 +42,8 @@ struct log_row {
      * parts in the log are numbered consecutively.  `number` is the number of this row's first
      * part. */
     uint32_t number, parts;
-    /* The indexes of the first and the last entry that remain in `records`.  If no entry remains,
-     * `first` is greater than `last`. */
+    /* The indexes of the first and the last entry in `records`.  log_row_take removes entries from
+     * the front, and advances `first`.  Once all are removed, `first` is greater than `last`. */
     raft_index first, last;
     struct slice records; /* The encoded entries, each preceded by its size in 4 bytes. */
 };
@@ -60,8 +62,9 @@ struct log_joiner {
     uint32_t missing;        /* How many parts of the newest row have not been added yet. */
 };
 
-/* Adds the next LMDB key and value of the log.  Returns OK if they complete a row, which is then in
- * *out; the checksums of its records are not verified yet.  Returns ERR_NOT_FOUND if the row needs
+/* A row of the log may be stored as several LMDB values, called parts.  This function passes the
+ * next LMDB key and value to the joiner.  Returns OK if they complete a row, which is then in *out.
+ * The checksums of the row's records are not verified yet.  Returns ERR_NOT_FOUND if the row needs
  * more parts, and ERR_CORRUPT if it is malformed. */
 enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slice value,
                         struct log_row *out);
@@ -69,16 +72,18 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
  * after the cursor's position.  Returns 0 or LMDB's error code. */
 int log_joiner_read(struct log_joiner *joiner, MDB_cursor *cursor, raft_index index,
                     struct log_row *out);
-/* Frees the rows that the joiner has copied, so the records in those rows become invalid.  The
- * joiner can then be used again. */
+/* The joiner assembles log rows that are stored in several parts, and owns the assembled copies.
+ * This function frees those copies, which invalidates all pointers to their records.  The joiner
+ * can then be used again. */
 void log_joiner_clear(struct log_joiner *joiner);
 
 /* Removes the first record from `row`, which must not be empty, and returns that record. */
 struct slice log_row_take(struct log_row *row);
 
-/* Appends the job's entries to the log.  The log numbers its LMDB values consecutively, so that it
- * can detect a lost value.  *number is the number for the next value, and this function advances
- * it.  If `single_pages` is true, rows are cut into LMDB values of at most one page. */
+/* Appends the job's entries to the log.  Each LMDB value in the log gets a sequence number, so that
+ * a lost value can be detected.  *number is the next sequence number, and this function advances
+ * it.  If `single_pages` is true, each row of entries is split into LMDB values of at most one
+ * page. */
 void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const struct log_job *job,
                      bool single_pages);
 /* Deletes the entries from the beginning of the log up to the index `last`.  An LMDB row can hold
@@ -88,9 +93,10 @@ void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
  * sequence number to pass as `*number` to the next log_rows_append. */
 uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last);
 
-/* Finds the indexes of the log's first and last entry.  Sets *next_number to the sequence number
- * for the next LMDB value, which log_rows_append needs.  Returns 0 or LMDB's error code:
- * MDB_NOTFOUND if the log is empty, and MDB_CORRUPTED if a row is missing. */
+/* Finds the indexes of the log's first and last entry.  The log's LMDB values are numbered
+ * consecutively, and *next_number receives the next unused number, which log_rows_append needs.
+ * Returns 0 or LMDB's error code: MDB_NOTFOUND if the log is empty, and MDB_CORRUPTED if a row is
+ * missing. */
 int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uint32_t *next_number);
 
 #endif

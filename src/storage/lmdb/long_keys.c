@@ -48,9 +48,13 @@ _Static_assert(STATE_KEY_MAX <= UINT16_MAX && STATE_TABLES <= UINT8_MAX, "a leaf
 /* ---- Encoding and decoding rows */
 
 /* A long key is split into segments of KEY_SEGMENT_SIZE bytes, each with its own LMDB row.  The
- * LMDB key of each row after the first begins with an id that is derived from the previous segment.
- * This function computes that id by hashing `parent` and `segment`.  `parent` is the id in the row
- * of `segment` itself or, for a key's first segment, the number of the table. */
+ * LMDB key of each row after the first begins with an id, which identifies all the segments before
+ * it.  This function computes the id that follows `segment`:
+ *
+ *   id = SHA-256(parent, segment)
+ *
+ * `parent` is the id that precedes `segment`.  For a key's first segment, `parent` is the number of
+ * the table. */
 static void derive_id(struct slice parent, const void *segment, unsigned char id[ID_SIZE])
 {
     SHA256_CTX context;
@@ -76,12 +80,14 @@ static struct slice row_key(const void *id, struct slice key, size_t depth,
     return slice_of(out, id_size + size);
 }
 
-/* A long key is split into segments, each with its own LMDB row.  This struct holds the ids that
- * are needed to find those rows. */
+/* A long key is split into segments, each with its own LMDB row.  From the second segment on, a
+ * row's LMDB key is an id followed by the segment.  This struct holds those ids for one long
+ * key. */
 struct path {
     struct slice key;
     size_t leaf; /* The number of the key's last segment, whose row holds the value. */
-    /* ids[d] is the id that prefixes the LMDB key of segment d.  ids[0] is unused. */
+    /* The LMDB key of segment d consists of ids[d], followed by the segment's bytes.  ids[0] is
+     * unused, because the first segment has no such prefix. */
     unsigned char ids[KEY_SEGMENTS_MAX][ID_SIZE];
     unsigned char buf[ROW_KEY_MAX];
 };
@@ -235,8 +241,9 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     unsigned char *out = lmdb_txn_insert(txn, dbi, row, size, is_last, &old);
     if (txn->code != 0)
         return;
-    /* A NULL `out` means that the key exists.  Build the new value in a buffer, because the old
-     * value is still needed: it may be the id of a large value that must be deleted. */
+    /* A NULL `out` means that the key already exists.  Build the new value in a buffer instead of
+     * overwriting the old value.  The old value may be the id of a record in the database `parts`,
+     * and is then still needed to delete that record. */
     if (out == NULL)
         out = replacement;
     if (is_whole && header > 0) {
@@ -253,11 +260,12 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     }
 }
 
-/* Call after the record `deleted` was removed from the database `parts`.  New records always go to
- * the end of that database, so the gaps that deletes leave in its pages are never filled.  Deleting
- * every second record, for example, would free no page.  So if only a few records lie between the
- * new gap and another one, this function moves them to the end, which lets LMDB free their
- * pages. */
+/* Call after the record with the id `deleted` was removed from the database `parts`.  If only a few
+ * records lie between the resulting gap and another gap, moves those records to the end of the
+ * database, so that LMDB can free their pages.
+ *
+ * The move is needed because new records always go to the end, and never fill a gap.  Without it,
+ * deleting every second record would free no page. */
 static void close_gap(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned char *deleted)
 {
     unsigned char ids[PARTS_STRANDED_MAX][PARTS_ID_SIZE];
@@ -396,9 +404,9 @@ static void move_to(struct table_cursor *cursor, struct position *at, struct sli
         move(cursor, at, MDB_PREV);
 }
 
-/* Returns true if `at`, the position after a cursor move, is no longer among the children of the
- * cursor's current parent.  (Long keys are cut into segments, and stored as a tree with one level
- * per segment.) */
+/* Long keys are cut into segments, and stored as a tree with one level per segment.  Returns true
+ * if a move of the cursor has gone past the children of its current parent in that tree.  `at` is
+ * the position after the move. */
 static bool has_left_level(const struct table_cursor *cursor, const struct position *at)
 {
     return at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)));
@@ -421,8 +429,9 @@ static int enter_link(struct table_cursor *cursor, const struct position *at)
                            &cursor->long_keys);
 }
 
-/* Long keys are stored as a tree of key segments, and `at` must be on an inner row of that tree.
- * Moves `at` down to the row's first child, or with `backward` to its last child. */
+/* Long keys are stored as a tree, in which each row holds one segment of a key.  `at` must point to
+ * a row that has children.  Moves `at` down to that row's first child, or to its last child if
+ * `backward` is true. */
 static void descend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     unsigned char bound[ROW_KEY_MAX];
@@ -436,16 +445,17 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
         at->code = MDB_CORRUPTED;
 }
 
-/* Moves the cursor up one level in the tree of long keys, after it has passed the last child of a
- * row.  The cursor lands on the row after that parent row, or with `backward` on the row before
- * it. */
+/* Moves the cursor up one level in the tree of long keys.  Call this when the cursor has passed all
+ * children of a parent row.  The cursor lands on the row after the parent, or on the row before the
+ * parent if `backward` is true. */
 static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     cursor->depth--;
     at->key = cursor->links[cursor->depth].key;
     at->code = 0;
-    /* All levels below the top share one LMDB cursor, so move that cursor back to the parent row.
-     * The top level has its own cursor, which has stayed on the parent. */
+    /* The cursor has just gone up one segment of a long key, and must stand on the parent row.
+     * Depth 0 has its own LMDB cursor, which has stayed on that row.  All greater depths share one
+     * LMDB cursor, which must be moved back. */
     if (cursor->depth > 0)
         move(cursor, at, MDB_SET);
     if (at->code == 0)
@@ -454,9 +464,9 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
         at->code = MDB_CORRUPTED;
 }
 
-/* Returns true if the key stored in `row` consists of the segments that the cursor has followed.
- * The row's checksum is not enough: the row was found through an id, and a damaged id could lead to
- * an intact row of another key. */
+/* A long key is stored as a chain of segments, which are linked by ids.  Returns true if the key
+ * stored in `row` equals the segments that the cursor has followed to reach it.  Verifying the
+ * row's checksum is not enough, because a damaged id could lead to an intact row of another key. */
 static bool is_at(const struct table_cursor *cursor, const struct table_row *row)
 {
     for (size_t depth = 0; depth <= cursor->depth; depth++) {
@@ -471,7 +481,7 @@ static bool is_at(const struct table_cursor *cursor, const struct table_row *row
     return true;
 }
 
-/* Call when the cursor is on the last segment of a long key.  Decodes that LMDB row.  Sets
+/* Decodes the LMDB row at the cursor, which must hold the last segment of a long key.  Sets
  * cursor->key to the whole key, and cursor->stored to the key's value with its checksum. */
 static int open_leaf(struct table_cursor *cursor)
 {
@@ -489,9 +499,9 @@ static int open_leaf(struct table_cursor *cursor)
     return 0;
 }
 
-/* Long keys are split into segments and stored as a tree, with one level per segment.  Only the
- * leaves hold values.  This function moves from `at` to the nearest row with a value.  It first
- * goes up while a level has no more rows, and then down through the inner rows. */
+/* Moves the cursor from `at` to the nearest row that holds a value.  Long keys are split into
+ * segments and stored as a tree with one level per segment, and only the leaves hold values.  So
+ * the cursor first goes up while its level has no more rows, and then goes down to a leaf. */
 static int settle(struct table_cursor *cursor, struct position *at, bool backward)
 {
     while (cursor->depth > 0 && has_left_level(cursor, at))
@@ -581,10 +591,11 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
     return true;
 }
 
-/* Decodes a large value that was just read from the database `parts`, and helps to verify that
- * exactly one row refers to that value.  It computes the checksum that the referring row must have,
- * and subtracts it from `balance`.  The scan adds the same checksum when it visits that row, so the
- * two cancel out in an intact file. */
+/* Decodes a large value that was just read from the database `parts`.
+ *
+ * Exactly one row must refer to each large value.  To verify that, the scan adds the checksum of
+ * every referring row to `check->balance`.  This function computes the checksum that this value's
+ * referring row should have, and subtracts it.  So the balance ends at 0 in an intact file. */
 static bool check_record(struct long_keys_check *check, struct table_row *out)
 {
     struct path path;

@@ -5,9 +5,10 @@
  * are ordered bytewise.  `dbis` is the array of the environment's STATE_DATABASES handles.  A
  * function that returns int returns 0 or LMDB's error code.
  *
- * The results point into LMDB's map, and are valid as long as the transaction.  The exception is a
- * large row, which is stored in parts and returned as a copy.  If the parts are damaged, the
- * result's `stored` may hold just the id of the parts, which value_load then rejects. */
+ * The results point into LMDB's map, and stay valid until the transaction ends.  The exception is a
+ * large value, which is returned as a copy.  A large value is split into parts (parts.h), and its
+ * table holds only an id that refers to them.  If the parts are damaged, the result's `stored` may
+ * hold just that id, and value_load then rejects it. */
 #ifndef STORAGE_LMDB_LONG_KEYS_H
 #define STORAGE_LMDB_LONG_KEYS_H
 
@@ -39,8 +40,9 @@ static inline size_t key_segments(struct slice key)
 /* ---- Single keys */
 
 /* Looks up `key`, and sets *stored to the stored value, including its checksum.  A large value is
- * copied into a new buffer, which is returned in *copy.  The caller must release *copy even after a
- * failure.  `parts` may be NULL. */
+ * stored in parts, which are joined in a new buffer that is returned in *copy.  The caller must
+ * release *copy even after a failure.  `parts` speeds up consecutive reads of large values, and may
+ * be NULL. */
 int table_get(MDB_txn *txn, const MDB_dbi *dbis, enum state_table table, struct slice key,
               struct slice *stored, struct blob **copy, struct parts_reader *parts);
 /* Stores the change's key and value, followed by their checksum. */
@@ -54,46 +56,53 @@ struct table_cursor {
     /* The current key, and its value with the checksum.  Both are valid after a seek or a step has
      * returned 0. */
     struct slice key, stored;
-    /* A large value is stored in parts, which the cursor joins on the heap.  These are the last two
-     * joined values, newest first.  Each may be NULL. */
+    /* A large value is stored in parts, which the cursor copies into one heap buffer.  These are
+     * the buffers of the last two large values, newest first.  Each may be NULL. */
     struct blob *copies[2];
-    /* The caller may set this after opening the cursor, to read consecutive large rows faster. */
+    /* The caller may set this after opening the cursor.  The reads of large values then share one
+     * LMDB cursor, so that consecutive values need no search. */
     struct parts_reader *parts;
 
     /* The remaining fields are private to long_keys.c. */
-    /* `table` is a cursor on the table itself.  `long_keys` is a cursor on the database of that
-     * name, and is opened only when a long key is first met. */
+    /* `table` is an LMDB cursor on the table itself.  `long_keys` is an LMDB cursor on the database
+     * named `long_keys`, and is opened only when the first long key is met. */
     MDB_cursor *table, *long_keys;
     const MDB_dbi *dbis;
     /* A long key is cut into segments, and each segment takes one LMDB row.  This is the number of
      * segments of the current key minus one, so it is 0 for a short key. */
     size_t depth;
-    /* One element for each segment of the current key, except the last.  `key` is the LMDB key of
-     * that segment's row. */
+    /* The rows that the cursor has followed to reach the current key, one for each segment except
+     * the last.  `key` is the row's LMDB key. */
     struct {
         MDB_val key;
-        const void *id; /* This id is the prefix of the LMDB keys of the next segment. */
+        /* The id that this segment's row holds.  The LMDB keys of the rows for the next segment
+         * begin with this id. */
+        const void *id;
     } links[KEY_SEGMENTS_MAX - 1];
 };
 
-/* Opens a cursor on the database `table`.  This also works for the log, which has no databases
- * `long_keys` and `parts`: their handles in `dbis` must then be 0. */
+/* Opens a cursor on the LMDB database `table`.  `dbis` holds the handles of the state's databases,
+ * including the two that store long keys and the parts of large values.  To open a cursor on the
+ * Raft log, which lacks those two databases, set their handles to 0. */
 int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table,
                       const MDB_dbi *dbis);
 void table_cursor_close(struct table_cursor *cursor);
-/* A seek moves to the first key >= `key`, or with `backward` to the last key <= `key`.  An empty
- * `key` means the first or the last of all keys.  A step moves to the adjacent key.  After a
- * failure, the next call must be a seek. */
+/* table_cursor_seek moves to the first key >= `key`, or with `backward` to the last key <= `key`.
+ * If `key` is empty, it moves to the table's first key, or with `backward` to its last key.
+ * table_cursor_step moves to the next or previous key.  After either function has failed, the next
+ * call must be a seek. */
 int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backward);
 int table_cursor_step(struct table_cursor *cursor, bool backward);
-/* After the cursor has moved to a row with a large value, `cursor->stored` may hold only the
- * value's id (test this with parts_is_id).  In that case, call this function to read the value
- * itself. */
+/* If the cursor's row has a large value, `cursor->stored` may hold only an id that refers to the
+ * value; parts_is_id tests for that.  Call this function to read the value itself. */
 void table_cursor_join(struct table_cursor *cursor);
 /* Speeds up counting keys by moving the cursor to the last row of the current LMDB page.  The
- * cursor moves only if that row is at most *steps rows ahead, its key is below `bound`, and no long
- * key lies on the way.  An empty `bound` means no limit.  Sets *steps to the number of rows
- * skipped, which may be 0. */
+ * cursor moves only if all of these conditions hold:
+ *   - that row is at most *steps rows ahead;
+ *   - its key is below `bound` (an empty `bound` means no limit);
+ *   - no long key (a key that is stored in several rows) lies on the way.
+ *
+ * Sets *steps to the number of rows skipped, which may be 0. */
 int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint64_t *steps);
 
 /* ---- Verifying the rows of a file that cannot be trusted */
@@ -114,8 +123,10 @@ struct table_row {
 };
 
 /* Checks one LMDB row.  Zero `check` once, and then call this for every row of every database, in
- * order.  A key and its value may span several rows.  Returns true if this row is the last of them;
- * the key and value are then in *out until the next call. */
+ * order.
+ *
+ * A long key is split over several LMDB rows.  Returns true if this row completes a key.  The whole
+ * key and its value are then in *out until the next call. */
 bool long_keys_check_row(struct long_keys_check *check, unsigned database, struct slice key,
                          struct slice value, struct table_row *out);
 /* Frees the memory in `check`.  Returns true if the rows were consistent, so that both a get and a

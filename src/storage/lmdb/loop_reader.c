@@ -1,8 +1,11 @@
-/* loop_reader.c - rotates three read transactions between the writer thread and the event loop.
+/* loop_reader.c - the writer thread begins LMDB read transactions and lends them to the event loop.
+ * This file rotates three such transactions.
  *
  * One transaction reads the latest commit, and the event loop may still be using a second, older
- * one.  That always leaves a third, which the writer can renew after the next commit.  The mutex is
- * never held during a call to LMDB, so waiting for the mutex never means waiting for the disk. */
+ * one.  That always leaves a third, which the writer thread can renew after the next commit.
+ *
+ * A mutex protects the handover.  It is never held during a call to LMDB, so the event loop never
+ * waits for the disk when it takes the mutex. */
 #include "loop_reader.h"
 
 #include <holdfast/blob.h>
@@ -15,8 +18,8 @@ enum { TXNS = 3 };
 
 struct loop_reader {
     MDB_txn *txns[TXNS];
-    /* The thread that began the transactions.  LMDB records it in their slots of the reader
-     * table. */
+    /* The thread that began the transactions in `txns`.  LMDB records this thread's id in each
+     * transaction's slot of the reader table. */
     pthread_t creator;
     /* active[i] is true while txns[i] is open for reading, and false after mdb_txn_reset.  Only the
      * writer thread uses this field. */

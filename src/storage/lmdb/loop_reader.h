@@ -33,10 +33,11 @@ int loop_reader_refresh(MDB_env *env);
 /* Returns true if a slot in LMDB's reader table belongs to one of the event loop's transactions.
  * `thread` is the thread id recorded in the slot.  The slot must belong to this process. */
 bool loop_reader_owns(MDB_env *env, size_t thread);
-/* Returns the read transaction that sees the last commit.  Call this only on the writer thread, and
- * use the transaction only until the next loop_reader_refresh.  The event loop may be using the
- * same transaction concurrently.  So open only cursors on LMDB's free list, which change nothing in
- * the transaction. */
+/* Returns the event loop's read transaction that sees the last commit.  Call this only on the
+ * writer thread, and use the transaction only until the next loop_reader_refresh.
+ *
+ * The event loop may be using the transaction at the same time.  So the caller may only open
+ * cursors on LMDB's free list, because those cursors change nothing in the transaction. */
 MDB_txn *loop_reader_latest(MDB_env *env);
 
 #endif

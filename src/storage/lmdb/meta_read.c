@@ -1,8 +1,8 @@
 /* meta_read.c - reads and verifies the rows of a `meta` table.
  *
- * Each row has a checksum that also covers its key, so a read detects a value that was changed or
- * that belongs to another key.  But if the key itself is damaged, a lookup finds nothing, which
- * looks normal because many rows are optional.  So at startup the node verifies every row, and
+ * Each row's checksum covers both its key and its value.  So a read detects a value that was
+ * changed, or that belongs to another key.  But a read cannot detect a damaged key: the lookup just
+ * finds nothing, and many rows are optional.  At startup the node therefore verifies every row, and
  * compares the number of rows with LMDB's count. */
 #include "meta_read.h"
 
@@ -64,9 +64,11 @@ static void note_damaged(struct meta_scan *scan, struct slice key)
         scan->damaged[i] = isprint(bytes[i]) ? (char)bytes[i] : '?';
 }
 
-/* Verifies each row of `meta`, and counts the results in *scan.  Returns false if a row is missing
- * or out of order.  If `has_parts` is set, a row may refer to a large value in the database
- * `parts`.  Such a row is accepted here, and its value is verified when it is read. */
+/* Verifies the checksum of each row in the LMDB database `meta`, and counts the results in *scan.
+ * Returns false if a row is missing or out of order.
+ *
+ * If `has_parts` is set, a row may hold only a reference to a large value in the database "parts".
+ * That row is accepted here, because the large value is verified whenever it is read. */
 static bool scan_rows(MDB_txn *txn, MDB_dbi meta, bool has_parts, struct meta_scan *scan)
 {
     MDB_cursor *cursor;
@@ -101,7 +103,8 @@ enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *messa
         !format_is_readable(format, found))
         return OK;
     bool is_complete = scan_rows(txn, meta, strcmp(format, STATE_FORMAT) == 0, &scan);
-    /* If not even one row has a valid checksum, the file probably belongs to another program. */
+    /* If not even one row has a valid checksum, the file probably belongs to another program.  Do
+     * not report it as damaged. */
     if (is_complete && scan.sound == 0)
         return OK;
     if (scan.damaged[0] != '\0')

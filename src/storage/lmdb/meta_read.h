@@ -14,13 +14,13 @@
 MUST_CHECK enum err meta_get_row(MDB_txn *txn, MDB_dbi meta, const char *key,
                                  char out[META_TEXT_MAX]);
 
-/* Verifies the checksums of all rows of `meta`, and that no row is missing.  After a successful
- * check, a row that cannot be found was therefore never written.  `format` is LOG_FORMAT or
- * STATE_FORMAT.
+/* Verifies that all rows of `meta` match their checksums, and that no row has been lost.  If the
+ * check passes, the caller can be sure that an absent row was never written.  `format` is
+ * LOG_FORMAT or STATE_FORMAT.
  *
  * Returns ERR_CORRUPT if a row is damaged, and names the row in `message`.  Returns OK for a file
- * that has another format or belongs to another program, so that the caller can refuse it with a
- * better message. */
+ * that has another format or belongs to another program, so that the caller can refuse the file
+ * with a better message. */
 MUST_CHECK enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *message);
 
 /* Opens the LMDB environment `<path>/<name>`, verifies its `meta` table, and reads `n` rows from

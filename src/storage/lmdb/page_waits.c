@@ -1,10 +1,12 @@
 /* page_waits.c - detects page faults that waited for the disk, with few system calls.
  *
- * The module reads the clock whenever a scan reaches another page.  Only if much time has passed
- * since the previous page does it ask the kernel whether this thread has read from the disk.  If
- * the thread has not, it was merely preempted, and the time does not count.  The check looks at the
- * thread's block reads as well as its major faults, because waiting for a page that is being read
- * ahead causes no major fault. */
+ * The module reads the clock whenever a scan reaches another page.  If much time has passed since
+ * the previous page, the thread has either waited for the disk or been preempted.  Only then does
+ * the module ask the kernel whether the thread has read from the disk.  If it has not, the time
+ * does not count as a wait.
+ *
+ * Both major faults and block reads count as disk reads.  Major faults alone would miss the waits
+ * for pages that are being read ahead. */
 #include "page_waits.h"
 
 #include <holdfast/clock.h>

@@ -5,12 +5,13 @@
 
 #include <stdint.h>
 
-/* Call this before each lookup or scan.  It restarts the measurement, so that the work done since
- * the last lookup does not count as waiting for the disk. */
+/* Call this before each lookup or scan in LMDB.  It restarts the timer that page_waits_note uses to
+ * measure waits for the disk, so that the time since the previous lookup does not count as such a
+ * wait. */
 void page_waits_begin(void);
-/* Call this after reading the row at the address `row`.  Returns 0 unless the thread had to read
- * from the disk for the row.  In that case, returns the microseconds since the last call for a
- * different page, or since page_waits_begin. */
+/* Call this after reading the row at the address `row`.  Returns how many microseconds the thread
+ * waited for the disk to read the row, or 0 if it did not read from the disk.  The wait is measured
+ * from the previous call that concerned a different page, or from page_waits_begin. */
 uint64_t page_waits_note(const void *row);
 
 #endif

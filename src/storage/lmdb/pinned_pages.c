@@ -1,6 +1,8 @@
-/* pinned_pages.c - finds the oldest read transaction in LMDB's reader table, and counts the pages
- * that have been freed since it began.  LMDB's free list has one row per commit, keyed by
- * transaction id, so the count covers the rows from the reader's id on. */
+/* pinned_pages.c - counts the freed pages that LMDB cannot reuse because of the oldest read
+ * transaction.  It finds that transaction in LMDB's reader table.
+ *
+ * LMDB's free list has one row per commit, keyed by transaction id.  The pages freed since the
+ * reader began are therefore in the rows from the reader's transaction id on. */
 #include "pinned_pages.h"
 
 #include "../lmdb_internals/page_access.h"
@@ -18,8 +20,8 @@
 struct readers {
     /* If `env` is not NULL, the search ignores the event loop's own read transactions on `env`. */
     MDB_env *env;
-    size_t oldest; /* The id of the oldest transaction found so far; 0 if none was found. */
-    /* The reader table's id for the process that holds the transaction `oldest`. */
+    size_t oldest; /* The id of the oldest read transaction found so far, or 0 if none was found. */
+    /* The process that holds the transaction `oldest`, by its id in LMDB's reader table. */
     long oldest_id;
 };
 
@@ -43,9 +45,12 @@ size_t pinned_pages_oldest_read(MDB_env *env)
     return readers.oldest;
 }
 
-/* Sets `out->pinned_by` to the pid of the process that has `id` in LMDB's reader table.  A process
- * in another container has no pid here, so the low-space alarm could not name it later.  This
- * function therefore logs a warning as soon as such a process pins half of the unused space. */
+/* Sets `out->pinned_by` to the pid of the process that has `id` in LMDB's reader table.  That
+ * process pins free pages: its read transaction keeps LMDB from reusing them.
+ *
+ * A process in another container has no pid in our namespace, so the low-space alarm cannot name
+ * it.  For such a process, this function logs an early warning, as soon as half of the unused space
+ * is pinned. */
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
@@ -81,9 +86,9 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
                      lmdb_path(env));
         pinned->logged = false;
     }
-    /* Count the freed pages that the oldest reader keeps from being reused.  LMDB cannot change
-     * their rows in its free list while that reader lasts, so only the rows that were added since
-     * the last call need to be counted. */
+    /* Count the freed pages that LMDB cannot reuse because of the oldest read transaction.  While
+     * that transaction is open, the free-list rows for those pages do not change.  So count only
+     * the rows that were added since the last call. */
     if (readers.oldest != 0) {
         pinned->pages += lmdb_count_freed(loop_reader_begin(env), &pinned->counted);
         loop_reader_end(env);

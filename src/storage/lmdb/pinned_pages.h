@@ -22,11 +22,15 @@ struct pinned_pages {
      * `pinning_id` is its id in LMDB's reader table.  `pinning_pid` is 0 if the process runs in
      * another container. */
     long pinning_id, pinning_pid;
-    bool logged; /* True once we have warned that a reader in another container is pinning pages. */
+    /* True once we have warned that a process in another container holds a read transaction open,
+     * which keeps free pages from being reused. */
+    bool logged;
 };
 
-/* Sets `pinned_bytes` and `pinned_by` in *out, whose other fields must be filled in already.
- * `used` is the size of the pages in use.  Call only on the event loop's thread. */
+/* Measures the free pages that open read transactions keep LMDB from reusing.  Sets
+ * out->pinned_bytes to their size, and out->pinned_by to the pid of the oldest reader.  The other
+ * fields of *out must be filled in already.  `used` is the size of the pages in use.  Call only on
+ * the event loop's thread. */
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out);
 /* Returns the id of the oldest transaction that any reader has open, including the event loop.

@@ -48,8 +48,9 @@ static void read_pages(void *arg, struct job_list *jobs, struct job_list *done)
     }
 }
 
-/* Requests the page at the file offset `offset`, and does nothing if `offset` is 0.  Returns true
- * if the caller should try its read again later: the page is being loaded, or the queue is full. */
+/* Starts to load the page at the file offset `offset` in the background.  Does nothing if `offset`
+ * is 0.  Returns true if the caller should retry its read later, because the page is being loaded
+ * or the queue of pages to load is full. */
 static bool request_page(struct prefetcher *prefetcher, struct state_env *env, uint64_t offset)
 {
     struct state_store *store = prefetcher->store;
@@ -71,11 +72,12 @@ static bool request_page(struct prefetcher *prefetcher, struct state_env *env, u
     return true;
 }
 
-/* Prefetches the uncached pages of the large value that is stored under `id` in the database
- * `parts`.  Returns true if there are such pages.  LMDB finds the address of a part without
- * touching the part's own page, but it must read the leaf page that points there.  We check only
- * that the first leaf is cached, so this function may block on the disk if the value continues in
- * another leaf. */
+/* A large value is stored in pieces in the database `parts`.  Prefetches the uncached pages of the
+ * value `id`, and returns true if there were any.
+ *
+ * To find a piece's address, LMDB reads the leaf page that points to the piece, but not the piece's
+ * own page.  This function checks only that the value's first leaf page is cached.  So it may block
+ * on the disk if the value's pieces continue in another leaf. */
 static bool request_parts(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                           struct slice id)
 {

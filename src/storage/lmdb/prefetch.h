@@ -22,12 +22,13 @@ struct prefetcher {
     struct writer *thread; /* The thread is started by the first request. */
 };
 
-/* Asks the prefetch thread to load the next pages that a get of `key` needs and that are not in the
- * page cache.  Returns false if it finds no such page, so that the get can go ahead. */
+/* Checks whether a get of `key` would have to wait for pages that are not in the page cache.  If
+ * so, asks the prefetch thread to load the next of those pages, and returns true.  Returns false if
+ * no such page is found, so that the get can go ahead. */
 bool prefetch_row(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                   enum state_table table, struct slice key);
-/* Adds the number of pages that were loaded in the background since the last call to the store's
- * counter `pages_fetched`. */
+/* Updates the store's counter `pages_fetched`: adds the pages that the prefetch thread has loaded
+ * since the last call. */
 void prefetch_drain(struct prefetcher *prefetcher);
 void prefetch_close(struct prefetcher *prefetcher);
 

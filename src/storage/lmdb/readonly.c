@@ -173,8 +173,8 @@ void readonly_end(struct readonly *readonly)
 
 enum { LOG_DATABASE = 1 };
 
-/* visit_all calls this function for each row from the key `first` on, until it returns false.  An
- * empty `first` means the beginning of the database. */
+/* visit_all calls a visit_fn for each row from the key `first` on, until the visit_fn returns
+ * false.  An empty `first` means the beginning of the database. */
 typedef bool visit_fn(void *arg, MDB_val key, MDB_val value);
 
 static enum err visit_all(struct readonly *readonly, MDB_dbi dbi, struct slice first,
@@ -266,8 +266,9 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
     raft_index last = log_key_index(slice_of_val(key));
     struct readonly_entry entry = { last, slice_of_val(value), ERR_CORRUPT, { 0 } };
     struct log_row row;
-    /* A row of the log may span several LMDB values.  After a malformed row has been reported
-     * below, `visit->first` lies beyond it, so this check skips the row's remaining values. */
+    /* A row of the log may span several LMDB values, and this callback runs for each of them.  If a
+     * row is malformed, the code below reports it and moves `visit->first` past it.  This check
+     * then skips the remaining values of that row. */
     if (last != 0 && last < visit->first)
         return true;
     if (visit->joiner.missing == 0)

@@ -16,7 +16,7 @@ struct state_env {
     atomic_uint references;
     MDB_env *env;
     MDB_dbi dbis[STATE_DATABASES];
-    /* The size of the pages that were in use when the environment was opened. */
+    /* The total size of the LMDB pages that were in use when the environment was opened. */
     uint64_t used_bytes;
     /* True while the state is too large to stay in the page cache.  readahead_adjust sets it. */
     atomic_bool exceeds_memory;
@@ -28,10 +28,12 @@ struct state_env {
 extern const char *const state_table_names[STATE_DATABASES];
 
 /* Creates the databases of a new state, and stores their handles in `dbis`.  Also writes the `meta`
- * rows `format` and `incarnation`; the latter ties the state to this node's log. */
+ * rows `format` and `incarnation`.  The incarnation is the random id of the data directory, and
+ * shows that the state belongs with this node's log. */
 void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB_dbi *dbis);
-/* Opens the state in the directory `path`, and returns it with one reference.  If its `meta` table
- * lacks the row `cluster`, as after a recovery, this function stores `cluster` there. */
+/* Opens the state in the directory `path`, and returns it in *out with one reference.  After a
+ * recovery, the state's `meta` table has no cluster id.  If the id is missing, this function stores
+ * `cluster` as the id. */
 MUST_CHECK enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
                                    struct state_env **out, char *message);
 struct state_env *state_env_ref(struct state_env *env);

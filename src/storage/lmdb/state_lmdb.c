@@ -1,9 +1,11 @@
 /* state_lmdb.c - the state store on LMDB, with a named database for each table.
  *
- * Each batch of changes is one transaction, and includes the applied index.  So that index always
- * matches the data.  Every value has a checksum that also covers its key, and reads verify it.
- * Installing a snapshot replaces the whole environment.  The event loop keeps reading the old
- * environment until its `drain` sees that the installation is complete. */
+ * Each batch of changes is written in one transaction, together with the applied index.  So the
+ * stored index always matches the data.  Every value has a checksum that also covers its key, and
+ * reads verify that checksum.
+ *
+ * Installing a snapshot replaces the whole LMDB environment.  The event loop keeps reading the old
+ * environment until it calls the store's `drain` and finds that the installation is complete. */
 #include "state_lmdb.h"
 
 #include "../crash_point.h"
@@ -42,13 +44,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* A transaction that writes at least this many bytes is flushed in small steps, so that it does not
- * delay writes to the Raft log.  If a transaction frees at least this many bytes, the freed pages
- * are made reusable at once. */
+/* An LMDB transaction that writes at least this many bytes is flushed to disk in small steps, so
+ * that it does not delay writes to the Raft log.  The same threshold has a second use: if a
+ * transaction shrinks the state by at least this many bytes, the freed pages are made reusable at
+ * once. */
 enum { LARGE_FLUSH_BYTES = 1024 * 1024 };
 
 struct install {
-    /* Links the snapshot installation into the writer thread's job queue. */
     struct job_link link;
     state_installed_fn *done;
     void *arg;
@@ -59,9 +61,9 @@ struct state_lmdb {
     char directory[ENV_PATH_MAX], path[ENV_PATH_MAX];
     uint64_t map_bytes, cluster;
     struct writer *writer;
-    /* The environment that the writer thread uses.  When a snapshot is installed, this field
-     * switches to the new environment at once, but `env` switches only when the event loop next
-     * calls `drain`. */
+    /* The LMDB environment that the writer thread uses.  It is normally the same as `env`, which
+     * the event loop reads.  When a snapshot is installed, `writing` switches to the new
+     * environment at once, but `env` switches only at the event loop's next call of `drain`. */
     struct state_env *writing;
     struct commit_stats stats;
     atomic_uint_fast64_t revisions_bytes;
@@ -75,9 +77,9 @@ struct state_lmdb {
     struct state_env *env;
     struct install install;
     bool installing;
-    /* After a snapshot has replaced the state, the old file holds its disk space until it is
-     * closed.  Until then, this is how much space the disk will have free afterwards.  At all other
-     * times it is 0. */
+    /* The free disk space to expect once the old state file is closed.  After a snapshot has
+     * replaced that file, the file still holds its disk space until it is closed.  This field is 0
+     * unless such a file is waiting to be closed. */
     uint64_t disk_after_retiring;
     /* `retired` is the old environment that a snapshot has replaced.  `retire` is the job that
      * makes the writer thread release it. */
@@ -163,9 +165,9 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     uint64_t freed = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
-    /* The return value is normally the size of the pages in use.  Returning 0 instead lets this
-     * transaction use the spare pages that the file keeps for emergencies.  That is safe if the
-     * transaction does not increase the number of pages in use. */
+    /* Normally, return the size of the pages in use.  If the transaction has not increased that
+     * size, return 0 instead.  0 tells the committer that the transaction may use the spare pages
+     * that the file keeps for emergencies. */
     return flush->used > flush->used_before ? flush->used : 0;
 }
 
@@ -324,8 +326,8 @@ static enum err state_read_begin(struct state_store *store)
     return begin_reading(store);
 }
 
-/* `copy` is a heap copy of a large row.  Takes over the caller's reference to it, and keeps it
- * until the read ends or the store's `release` function frees it. */
+/* Keeps `copy`, a heap copy of a large row, until the current read ends or the store's `release`
+ * function frees it.  Takes over the caller's reference to `copy`. */
 static void keep_copy(struct state_lmdb *state, struct blob *copy)
 {
     if (state->base.copies == state->copies_capacity) {
@@ -371,10 +373,12 @@ static void print_key(struct slice key, char *out, size_t size)
     }
 }
 
-/* Verifies the checksum at the end of `stored`, and sets *value to the bytes before it.  Also
- * counts any time that the read waited for the disk, which needs the row's address in LMDB's map.
- * A large row is a copy on the heap, so `copy` is the latest such copy, or NULL.  If `stored` lies
- * in `copy`, the address of the row's first part is used instead. */
+/* Verifies the checksum at the end of `stored`, and sets *value to the bytes before the checksum.
+ *
+ * Also records how long the read waited for the disk, for which page_waits_note needs the row's
+ * address in LMDB's memory map.  A large row is stored in parts and joined in a heap buffer, so it
+ * has no such address.  `copy` is the latest of those buffers, or NULL.  If `stored` points into
+ * `copy`, the address of the row's first part is used instead. */
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, const struct blob *copy, struct slice *value)
 {
@@ -538,9 +542,10 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
     return finish(cursor, code, found_key, value);
 }
 
-/* Implements the store's `skip`.  It stops early at a key longer than KEY_SEGMENT_SIZE, because
- * passing such a key takes more processor time than the caller has budgeted for one row.  It also
- * stops after any wait for the disk. */
+/* Implements state_store_ops.skip, which moves the cursor forward by up to *steps rows in order to
+ * count them.  It stops early after any wait for the disk.  It also stops at a key longer than
+ * KEY_SEGMENT_SIZE, because skipping a long key takes more processor time than the caller has
+ * budgeted for one row. */
 static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *steps,
                            struct slice *found_key)
 {
@@ -574,7 +579,8 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
     state->base.waited_us += waited_us;
     bool verifies = *steps > 0 && !parts_is_id(stored);
     enum err err = verifies ? load(state, cursor->table, key, stored, NULL, &unused) : OK;
-    /* If the cursor has moved one row too far, move it back to `key`, the last row that counts. */
+    /* The loop above may have stepped one row past the last row to skip.  Move the cursor back to
+     * that last row, whose key is `key`. */
     if (err == OK && is_past && (code == 0 || code == MDB_NOTFOUND))
         code = code == 0 ? table_cursor_step(at, true) : table_cursor_seek(at, key, false);
     if (code == MDB_NOTFOUND || (code == 0 && !slice_equal(at->key, key)))
@@ -595,7 +601,8 @@ static void state_stats_get(struct state_store *store, struct state_stats *out)
     out->used_bytes = state->stats.used_bytes;
     out->revisions_bytes = atomic_load(&state->revisions_bytes);
     allocation_measure(&state->committer.allocation, state->env->env, out->used_bytes, &out->space);
-    /* The old state file is about to be freed, so count its blocks as available. */
+    /* A snapshot has replaced the state, and the old file is about to be freed.  Count that file's
+     * blocks as available already. */
     if (state->disk_after_retiring > 0) {
         out->space.disk_bytes = MAX(out->space.disk_bytes, state->disk_after_retiring);
         out->space.was_refused = false;
@@ -616,8 +623,8 @@ static void state_close(struct state_store *store)
     prefetch_close(&state->prefetcher);
     if (state->writer != NULL)
         writer_close(state->writer, &left);
-    /* The two environments differ if a snapshot was installed and the event loop has not switched
-     * to it yet. */
+    /* `writing` is the writer thread's LMDB environment, and `env` is the event loop's.  They
+     * differ if a snapshot was installed and the event loop has not switched to it yet. */
     if (state->writing != state->env)
         state_env_unref(state->writing);
     state_env_unref(state->env);
@@ -726,8 +733,8 @@ void state_lmdb_view_set(struct state_store *view, MDB_txn *txn)
 int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *used_bytes)
 {
     MDB_env *lmdb;
-    /* Make the map no larger than the file: LMDB raises a map size of 1 to the size of the existing
-     * pages. */
+    /* Pass a map size of 1, so that the map is no larger than the file.  LMDB raises a size that is
+     * too small to the size of the existing pages. */
     int code = lmdb_try_open(file, MDB_NOSUBDIR | MDB_RDONLY | MDB_NOLOCK, 1, &lmdb);
     if (code != 0)
         return code;

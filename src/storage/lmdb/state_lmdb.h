@@ -1,5 +1,6 @@
 /* state_lmdb.h - gives the rest of src/storage access to the LMDB state store.  It provides the
- * store's environment, and read-only stores for other threads and for tools. */
+ * store's LMDB environment.  It also provides read-only instances of the store, which other threads
+ * and tools use. */
 #ifndef STORAGE_LMDB_STATE_LMDB_H
 #define STORAGE_LMDB_STATE_LMDB_H
 
@@ -14,10 +15,12 @@ struct state_env;
  * on the event loop's thread. */
 struct state_env *state_lmdb_env(struct state_store *store);
 
-/* Returns a view of `env`: a state store that supports only reading and closing.  Any thread may
- * use the view, but only one.  The view does not begin a transaction of its own.  It reads through
- * the transaction that was last passed to state_lmdb_view_set, in which env->dbis must be open.
- * The view borrows both `env` and the transaction. */
+/* Returns a view of `env`: a state store that supports only reading and closing.  The view may be
+ * used on any thread, but only on one.
+ *
+ * The view begins no transaction of its own.  It reads through the transaction that was last passed
+ * to state_lmdb_view_set.  The databases `env->dbis` must be open in that transaction.  The view
+ * borrows both `env` and the transaction. */
 struct state_store *state_lmdb_view_new(struct state_env *env);
 void state_lmdb_view_set(struct state_store *view, MDB_txn *txn);
 /* Opens the LMDB file of a state as a read-only state store.  The file must already have been

@@ -1,8 +1,9 @@
 /* cold_pages.c - predicts whether a search in LMDB would wait for the disk.
  *
- * It descends the branch pages as LMDB does, but does not touch the leaf.  Instead it asks the
- * kernel whether the leaf is in the page cache.  It does not ask about the branches: they are few
- * and normally stay cached, and asking about each would double the cost of a get. */
+ * The prediction descends the branch pages as LMDB does, but does not touch the leaf page.  Instead
+ * it asks the kernel whether the leaf is in the page cache.  It does not ask the kernel about the
+ * branch pages.  They are few and normally stay cached, and asking about each would double the cost
+ * of a lookup. */
 #include "cold_pages.h"
 
 #include "page_format.h"

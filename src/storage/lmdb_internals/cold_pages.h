@@ -10,7 +10,7 @@
 
 #include <lmdb.h>
 
-/* The root of one database's B-tree, as one transaction sees it. */
+/* The information needed to search one database's B-tree, as one transaction sees that tree. */
 struct cold_search {
     const unsigned char *map; /* The address of LMDB's map, or NULL if it is not known. */
     size_t page_size, last_page;

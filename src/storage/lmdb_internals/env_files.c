@@ -10,7 +10,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* lock.mdb has a header of 128 bytes, and 64 bytes for each of our at most 64 readers. */
+/* lock.mdb has a header of 128 bytes, plus 64 bytes per reader.  We allow at most 64 readers, so
+ * the file fits into two pages of 4 KiB. */
 enum { LOCK_FILE_BYTES = 8192 };
 
 int env_files_allocate_lock(const char *path, const char *name)
@@ -23,7 +24,8 @@ int env_files_allocate_lock(const char *path, const char *name)
     int code = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 ? errno : 0;
     close(fd);
     if (code != ENOSPC && code != EDQUOT && code != EFBIG)
-        /* Only a lack of space is an error.  Without fallocate support, the file is just sparse. */
+        /* Either fallocate succeeded, or it failed for a reason other than lack of space.  If the
+         * file system does not support fallocate, the lock file just stays sparse. */
         return 0;
     files_remove(&(int){ 0 }, path, name);
     return code;
@@ -41,7 +43,8 @@ int env_files_close_on_exec(MDB_env *env)
         return errno;
     DIR *all = opendir("/proc/self/fd");
     if (all == NULL)
-        /* Without /proc, the second descriptor leaks to child processes, which is harmless. */
+        /* Without /proc, we cannot find LMDB's second descriptor of the data file.  Child processes
+         * then inherit it, which is harmless. */
         return 0;
     while (code == 0 && (entry = readdir(all)) != NULL) {
         /* Stat the name in /proc instead of calling fstat on the descriptor, which another thread

@@ -1,8 +1,9 @@
 /* lmdb_private.c - reads and changes private fields of LMDB's structures in memory.
  *
- * The structs below repeat the first fields of MDB_txn and MDB_env in LMDB's mdb.c.  We need them
- * to limit a commit to the disk blocks that are allocated.  The only public way to limit a file is
- * mdb_env_set_mapsize, which would move the map while other threads read it. */
+ * The structs below repeat the first fields of MDB_txn and MDB_env in LMDB's mdb.c.  We need those
+ * fields to keep a commit from writing beyond the disk blocks that we have preallocated.  LMDB's
+ * only public way to limit a file's size is mdb_env_set_mapsize, which would move the memory map
+ * while other threads read it. */
 #include "lmdb_private.h"
 
 #include <holdfast/panic.h>

@@ -3,8 +3,8 @@
 #ifndef STORAGE_LMDB_INTERNALS_LMDB_VERSION_H
 #define STORAGE_LMDB_INTERNALS_LMDB_VERSION_H
 
-/* Every release of LMDB 0.9 passes.  The limit of 70 excludes the development branches of LMDB 1.0,
- * which call themselves 0.9.70 and 0.9.90. */
+/* True for every release of LMDB 0.9.  The patch number must be below 70, because the development
+ * branches of LMDB 1.0 call themselves 0.9.70 and 0.9.90. */
 #define LMDB_IS_KNOWN(major, minor, patch) ((major) == 0 && (minor) == 9 && (patch) < 70)
 
 _Static_assert(sizeof(void *) == 8, "Holdfast needs a 64-bit machine");

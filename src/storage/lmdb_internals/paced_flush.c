@@ -1,9 +1,9 @@
 /* paced_flush.c - writes a large file to the disk in small steps, so that writes to the Raft log
  * can run in between.
  *
- * LMDB has no hook between writing a transaction's pages and flushing them, so this file overrides
- * libc's fdatasync.  The override always ends by calling the real fdatasync, so durability does not
- * depend on the steps. */
+ * The steps must happen after LMDB has written a transaction's pages, and before it syncs them.
+ * LMDB has no hook there, so this file overrides libc's fdatasync.  The override always ends by
+ * calling the real fdatasync, so durability does not depend on the steps. */
 #include "paced_flush.h"
 
 #include <dlfcn.h>
@@ -78,7 +78,8 @@ static void find_system_fdatasync(void)
     }
 }
 
-/* This override of libc's fdatasync is weak, so that the crash tests can link their own. */
+/* Overrides libc's fdatasync.  The symbol is weak, so that the crash tests can link their own
+ * fdatasync instead. */
 __attribute__((weak, visibility("default"))) int fdatasync(int fd)
 {
     static pthread_once_t once = PTHREAD_ONCE_INIT;

@@ -9,12 +9,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Sets whether the calling thread's later calls of fdatasync write the file in small steps,
- * including the calls that LMDB makes. */
+/* Turns paced flushing on or off for the calling thread.  While it is on, fdatasync writes the
+ * file's dirty pages in small steps.  That also applies when LMDB calls fdatasync. */
 void paced_flush_enable(bool enabled);
 
-/* Returns how many calls of fdatasync this thread has begun.  The count stays 0 if a test has
- * linked its own fdatasync. */
+/* Returns how many calls of fdatasync this thread has begun.  The calls are counted by the override
+ * of fdatasync in paced_flush.c, so the count stays 0 in a test that links its own fdatasync. */
 uint64_t paced_flush_count(void);
 
 /* Waits until the writes that the previous call started have finished, and then starts to write the

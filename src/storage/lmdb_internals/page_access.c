@@ -21,8 +21,9 @@ uint32_t page_capacity(uint32_t page_size)
     return page_size - PAGE_HEADER_SIZE;
 }
 
-/* This function finds the page by rounding the key's address down.  That works only if the file's
- * page size is the system's, which may be false for a file from another machine. */
+/* This function finds the leaf page that holds `key` by rounding the key's address down to a page
+ * boundary.  That works only if the file's page size equals the system's, which may not be so for a
+ * file from another machine. */
 uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last)
 {
     size_t page_size = (size_t)getpagesize(), left;
@@ -66,8 +67,9 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
 
 /* ---- The list of free pages */
 
-/* The data file may end before LMDB's last page.  count_free uses this struct to count how many of
- * the missing pages are in the free list. */
+/* The data file may end before the last page that LMDB has allocated.  That is harmless if all the
+ * missing pages are in LMDB's free list.  count_free uses this struct to count how many of them
+ * are. */
 struct missing {
     MDB_env *env;
     MDB_txn *txn;
@@ -77,10 +79,10 @@ struct missing {
     int code;
 };
 
-/* Counts the pages beyond the end of the file that are in LMDB's free list.  The free list itself
- * may lie beyond the end, so reading it may raise SIGBUS.  This function therefore runs under
- * mapped_files_try, which aborts it on that signal.  The caller must close the cursor and the
- * transaction. */
+/* Counts the pages that lie beyond the end of the file but are in LMDB's free list.  The free list
+ * may itself be stored beyond the end, and reading it then raises SIGBUS.  So call this function
+ * through mapped_files_try, which aborts it on that signal.  The caller must close the cursor and
+ * the transaction. */
 static void count_free(void *arg)
 {
     struct missing *missing = arg;
@@ -100,9 +102,10 @@ static void count_free(void *arg)
     missing->code = code == MDB_NOTFOUND ? 0 : code;
 }
 
-/* A healthy data file may end before LMDB's last page, because LMDB does not write a page that a
- * transaction has allocated and freed again.  So the file counts as truncated only if one of the
- * missing pages is not in the free list. */
+/* Returns LMDB_TRUNCATED if the data file has lost pages at its end.  Even a healthy file may end
+ * before LMDB's last page, because LMDB does not write a page that a transaction has allocated and
+ * freed again.  So the file counts as truncated only if one of the missing pages is not in the free
+ * list. */
 int lmdb_check_length(MDB_env *env)
 {
     MDB_envinfo info;
@@ -157,8 +160,8 @@ static void punch(int fd, size_t page_size, size_t first, size_t end)
         fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, from, to - from);
 }
 
-/* The free list has its page numbers in descending order.  So the loop extends a run of adjacent
- * pages downward, and punches one hole for each run. */
+/* LMDB's free list holds page numbers in descending order.  So the loop below collects adjacent
+ * free pages from the highest to the lowest, and punches one hole in the file for each such run. */
 uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd)
 {
     MDB_cursor *cursor;

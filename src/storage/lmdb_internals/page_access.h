@@ -21,8 +21,9 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
 /* Returns LMDB_TRUNCATED if pages that are in use lie beyond the end of the data file.  Otherwise
  * returns 0, or another error code of LMDB. */
 int lmdb_check_length(MDB_env *env);
-/* Counts the pages in LMDB's free list that were freed by transactions with an id above *last.
- * Sets *last to the newest such transaction.  `txn` must be read-only. */
+/* Returns the number of pages in LMDB's free list that were freed after the transaction with the id
+ * *last.  Then sets *last to the id of the newest transaction that freed any of them.  `txn` must
+ * be read-only. */
 uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last);
 /* Returns disk blocks to the file system by punching holes into the data file `fd`.  The holes
  * cover the pages freed by transactions before `oldest`, and any space after the last page.  The

@@ -1,10 +1,11 @@
-/* page_check.c - walks the B-trees of an LMDB file with pread, and checks each page before it uses
- * anything in it.
+/* page_check.c - walks the B-trees of an LMDB file with pread, and checks each page before using
+ * its contents.
  *
- * Pages 0 and 1 are the meta pages, and the one with the later transaction id is current.  It has
- * the roots of two trees.  One tree lists the free pages.  The other maps the name of each database
- * to that database's own tree.  Every other page may be referenced only once, by a tree or by the
- * free list. */
+ * Pages 0 and 1 are the meta pages, and the one with the later transaction id is current.  The
+ * current meta page has the roots of two trees.  One tree lists the free pages.  The other maps the
+ * name of each database to that database's own tree.
+ *
+ * A page that is not a meta page may be referenced only once, by a tree or by the free list. */
 #include "page_check.h"
 
 #include "../files.h"
@@ -48,7 +49,8 @@ struct check {
 /* The state of the traversal of one B-tree. */
 struct walk {
     struct check *check;
-    /* The counts of pages and rows that LMDB has recorded, and those found so far. */
+    /* The tree's page and row counts: `recorded` as LMDB has stored them, and `found` as this
+     * traversal has counted them so far. */
     struct tree recorded, found;
     bool is_free, is_names;
     /* The last key that was visited, which the next one must exceed.  Its size is 0 at the
@@ -100,12 +102,12 @@ static bool read_meta(struct check *check, uint64_t page, struct meta *out)
            out->version == META_VERSION;
 }
 
-/* Returns true if the page's `n` nodes exactly fill the space from `upper` to the end of the page,
- * without overlapping. */
+/* Returns true if the page's `n` LMDB nodes (its keys with their values) do not overlap, and
+ * exactly fill the space from `page->upper` to the end of the page. */
 static bool nodes_fit(const struct check *check, const struct page *page, uint32_t n)
 {
-    /* `used` has one flag for every two bytes of the page, which is enough because nodes have even
-     * offsets and sizes. */
+    /* `used` has one flag for every two bytes of the page.  That is precise enough, because LMDB's
+     * nodes (the entries in a page) have even offsets and sizes. */
     static _Thread_local unsigned char used[PAGE_SIZE_MAX / 2];
     size_t sum = 0;
     memset(used, 0, check->page_size / 2);
@@ -159,8 +161,8 @@ static bool next_key(struct walk *walk, const unsigned char *key, size_t size, b
 /* ---- Checking values */
 
 /* Reads a value from the overflow pages that begin at page `first`.  Returns a buffer that the
- * caller must free, or NULL if the pages are damaged.  A value may have more pages than it needs,
- * if it replaced a larger one in the same transaction. */
+ * caller must free, or NULL if the pages are damaged.  Surplus pages do not count as damage: a
+ * value can have them if it replaced a larger value in the same transaction. */
 static void *read_overflow_value(struct walk *walk, uint64_t first, size_t size)
 {
     struct check *check = walk->check;
@@ -216,8 +218,8 @@ static bool check_row(struct walk *walk, const struct node *node, struct slice k
     if (walk->is_names && walk->check->only != NULL &&
         !slice_equal(key, slice_text(walk->check->only)))
         return true;
-    /* In LMDB's main database, each row must describe a named database.  Its flags must be 0,
-     * because Holdfast never uses flags such as MDB_DUPSORT. */
+    /* In LMDB's main database, each row must describe a named database.  The named database's flags
+     * must be 0, because Holdfast never uses flags such as MDB_DUPSORT. */
     if (walk->is_names) {
         if (node->flags != NODE_TREE || value.size != sizeof tree)
             return false;
@@ -353,8 +355,8 @@ static bool check_metas(struct check *check)
      * in the wrong page, LMDB would use the older page. */
     if (check->meta.transaction % 2 != newest_page)
         return false;
-    /* Measure the file only after reading the meta pages, because a running node may be lengthening
-     * it. */
+    /* Get the file's size only after reading the meta pages.  A running node may be growing the
+     * file, so an earlier size might not cover all pages that the meta pages refer to. */
     check->io_failed = fstat(check->fd, &file) != 0;
     if (check->io_failed)
         return false;
@@ -368,9 +370,9 @@ static bool check_metas(struct check *check)
     return meta->last_page < pages_max && meta->transaction < UINT64_MAX / 2 && has_our_flags;
 }
 
-/* Returns true if every page beyond the end of the file is in the free list.  A valid file may lack
- * such free pages, because LMDB does not write a page that one transaction has both allocated and
- * freed. */
+/* Returns true if every page number that lies beyond the end of the file is in the free list.  A
+ * valid file may end before its last pages if they are free, because LMDB never writes a page that
+ * one transaction has both allocated and freed. */
 static bool is_complete(struct check *check)
 {
     for (uint64_t page = check->file_pages; page <= check->meta.last_page; page++)

@@ -23,13 +23,15 @@ struct page_visitor {
     void *arg;
 };
 
-/* Checks every page of the file's latest transaction, and passes the rows to `visitor`.  Returns
- * ERR_CORRUPT if a page is missing or malformed, and ERR_IO if a read fails.  Another process may
- * write to the file meanwhile, provided that the caller holds a read transaction, which keeps these
- * pages from being reused. */
+/* Checks every page that the file's latest transaction uses, and passes the rows to `visitor`.
+ * Returns ERR_CORRUPT if a page is missing or malformed, and ERR_IO if a read fails.
+ *
+ * If another process may write to the file meanwhile, the caller must hold a read transaction, so
+ * that LMDB does not reuse these pages. */
 MUST_CHECK enum err pages_check(int fd, const struct page_visitor *visitor);
-/* Checks only the pages that LMDB would read to open and scan the database `name`, and returns true
- * if one is damaged.  It returns false if the meta pages are invalid, or if a read fails. */
+/* Checks only the pages that LMDB would read to open and scan the database `name`.  Returns true if
+ * one of them is damaged.  If the check is impossible, because the meta pages are invalid or a read
+ * fails, returns false. */
 bool pages_database_is_damaged(int fd, const char *name);
 /* Returns true if the transaction ids in the two meta pages are not consecutive.  That means that
  * one of the pages is damaged, and LMDB might silently use the older page and lose the last

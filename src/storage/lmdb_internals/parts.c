@@ -1,5 +1,5 @@
-/* parts.c - cuts a large record into parts that each fill a page, and its remainder into small
- * parts that share leaf pages.
+/* parts.c - stores a large record as several LMDB rows, called parts.  Most parts fill a page each.
+ * The remainder is cut into small parts that share leaf pages.
  *
  * A part's key is the record's id, followed by the bitwise complement of the number of bytes that
  * remain from this part on.  So the parts sort in order, the first key gives the record's size, and
@@ -27,11 +27,12 @@
 enum {
     REMAINING_SIZE = 4,
     PART_KEY_SIZE = PARTS_ID_SIZE + REMAINING_SIZE,
-    /* Besides its header and key, a node takes 2 bytes for its offset in the page, and up to 1 byte
-     * of padding. */
+    /* An LMDB node (one key and value in a page) has a header and a key.  It also takes 2 bytes for
+     * its offset in the page, and up to 1 byte of padding. */
     PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3,
-    /* A part gets a page of its own if it would leave at most 1/SMALL_PARTS_PER_PAGE of that page
-     * empty. */
+    /* If the rest of a record would fill a page except for at most 1/SMALL_PARTS_PER_PAGE of it,
+     * that rest gets a page of its own.  A shorter rest is stored in small parts that share leaf
+     * pages. */
     SMALL_PARTS_PER_PAGE = 8,
 };
 
@@ -54,18 +55,20 @@ static bool is_in_leaf(struct slice key, struct slice part)
 
 /* Returns the size of the record's next part, given that `remaining` bytes of the record are left.
  *
- * A part either gets a page of its own, or is small and shares a leaf page.  A small part is sized
- * to fill the rest of the last leaf, so that few parts are needed.  LMDB does not reveal how full
- * that leaf is, so `leaf_used` is our own estimate.  It is 0, for unknown, until this transaction
- * has started a new leaf.  Until then, small parts are limited to an eighth of a page. */
+ * A large part gets a page of its own.  Small parts share leaf pages, and each is sized to fill the
+ * rest of the last leaf page, so that few parts are needed.
+ *
+ * `leaf_used` is our estimate of the bytes used in the last leaf page, because LMDB does not report
+ * that number.  It is 0 (unknown) until the transaction has started a new leaf page.  While it is
+ * 0, a small part takes at most an eighth of a page. */
 static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 {
     size_t capacity = page_size - PAGE_HEADER_SIZE;
     size_t eighth = capacity / SMALL_PARTS_PER_PAGE;
     if (remaining >= capacity - eighth)
         return MIN(remaining, capacity);
-    /* Keep the LMDB node (the part plus its overhead) within half a page.  LMDB would move a larger
-     * one to an overflow page. */
+    /* Keep the part, together with its key and header, within half a page.  Otherwise LMDB would
+     * move it to an overflow page. */
     size_t node_max = leaf_used == 0 ? eighth : capacity / 2;
     bool leaf_has_space = leaf_used + 2 * PART_OVERHEAD < capacity;
     if (leaf_has_space)
@@ -89,8 +92,9 @@ static void note_part(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t 
         txn->parts.leaf_used += node;
 }
 
-/* Copies `size` bytes to `out` from an array of slices, starting at *piece.  Returns the slice in
- * which the copy ended, after trimming the copied bytes from its front. */
+/* Copies `size` bytes to `out` from consecutive slices of an array, starting with the slice *piece.
+ * Returns the last slice that was copied from, trimmed so that it holds only the bytes not yet
+ * copied. */
 static struct slice *gather(struct slice *piece, unsigned char *out, size_t size)
 {
     for (; piece->size < size; piece++) {
@@ -196,9 +200,9 @@ static bool move(MDB_cursor *cursor, const void *id, MDB_cursor_op op, MDB_val *
     return mdb_cursor_get(cursor, key, part, op) == 0 && belongs_to(slice_of_val(*key), id);
 }
 
-/* Asks the kernel to read the overflow pages of the record `id`, with one request for each run of
- * adjacent pages.  Walking the cursor does not block on those pages, because LMDB computes a
- * value's address without reading the value. */
+/* Asks the kernel to read ahead the overflow pages of the record `id`, with one request for each
+ * run of adjacent pages.  Finding those pages with the cursor does not wait for them to be read,
+ * because LMDB computes a value's address without touching the value. */
 static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *readahead)
 {
     MDB_val key, part;

@@ -1,8 +1,10 @@
-/* parts.h - stores a large record in the database `parts`, cut into rows of at most one page.
+/* parts.h - stores a large record in the LMDB database `parts`, cut into rows of at most one page.
  *
- * LMDB would need adjacent pages for a larger value, and would round its size up to whole pages.
- * Parts can use any free page, and waste little.  Each record has an id, which the table that owns
- * the record stores in place of the value. */
+ * If the record were a single value, LMDB would need adjacent free pages for it, and would round
+ * its size up to whole pages.  The smaller rows can use any free page, and waste little space.
+ *
+ * Each record has an id.  The table to which the record belongs stores that id in place of the
+ * value. */
 #ifndef STORAGE_LMDB_INTERNALS_PARTS_H
 #define STORAGE_LMDB_INTERNALS_PARTS_H
 
@@ -15,8 +17,9 @@
 
 struct readahead;
 
-/* Every ordinary value ends with a checksum of at least 8 bytes.  So a stored value of 7 bytes can
- * only be the id of a record in `parts`. */
+/* A large value is stored in the database `parts`, and its own table then holds only an id of 7
+ * bytes.  Every ordinary value ends with a checksum of at least 8 bytes, so the size alone tells an
+ * id from a value. */
 enum { PARTS_ID_SIZE = 7, PARTS_STRANDED_MAX = 3 };
 
 static inline bool parts_is_id(struct slice value)
@@ -30,12 +33,13 @@ void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t
                  unsigned char id[PARTS_ID_SIZE]);
 void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 
-/* Deletes can leave a few records stranded in half-empty leaf pages.  This function finds them, so
- * that the caller can move them.  Call it after deleting the record `id` from the history.
+/* Finds the few records that deletes have left stranded in half-empty leaf pages, so that the
+ * caller can move them.  Call it after deleting the record `id`, which held a row of the history
+ * (TABLE_REVISIONS).
  *
- * The candidates are the records between `id` and the previous record that this transaction
- * deleted.  The function stores their ids in `out` and returns their number.  It returns 0 if there
- * are more than PARTS_STRANDED_MAX, or if any of them has a page of its own. */
+ * The function looks at the records between `id` and the record that this transaction deleted
+ * before it.  It stores their ids in `out` and returns their number.  It returns 0 if there are
+ * more than PARTS_STRANDED_MAX such records, or if any of them has a page of its own. */
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 
@@ -71,8 +75,8 @@ struct parts_joiner {
     bool malformed;
 };
 
-/* Adds the next row of the database `parts`.  Returns true if that row has completed
- * joiner->record. */
+/* Passes the next row of the LMDB database `parts` to the joiner.  Returns true if the row was the
+ * last part of a record, so that `joiner->record` is now complete. */
 bool parts_join(struct parts_joiner *joiner, struct slice key, struct slice part);
 
 #endif

@@ -23,9 +23,11 @@ enum {
     /* The most bytes to ask the kernel to read ahead in one request.  This equals a disk's default
      * readahead, and the kernel may ignore anything beyond it. */
     REQUEST_BYTES = 128 * 1024,
-    /* A series of gets counts as a scan once it has read this many pages in order. */
+    /* A series of single-row lookups is treated as a sequential scan once it has read this many
+     * pages in order. */
     SCAN_PAGES_MIN = 4,
-    LEAVES_AHEAD_PER_LEAF = 4, /* Leaves to prefetch for each leaf that a cursor has passed. */
+    /* A cursor prefetches this many B-tree leaf pages for each leaf that it has already passed. */
+    LEAVES_AHEAD_PER_LEAF = 4,
     SCAN_LEAVES_MAX = 64,
 };
 
@@ -51,8 +53,8 @@ static void *find_map(MDB_txn *txn, MDB_dbi dbi)
         return NULL;
     const struct page *page = (const void *)page_start((uintptr_t)key.mv_data);
     struct page *first = (void *)((uintptr_t)page - page->number * stat.ms_psize);
-    /* If the page number is damaged, `first` may be any address.  So ask mincore whether it is
-     * mapped before reading the magic number there. */
+    /* If the page number is damaged, `first` may be any address.  So use mincore to check that
+     * `first` is mapped before reading the magic number there. */
     unsigned char resident;
     bool is_meta = mincore(first, 1, &resident) == 0 && (resident & 1) &&
                    memcmp(first->rest, &(uint32_t){ META_MAGIC }, sizeof(uint32_t)) == 0;
@@ -62,7 +64,9 @@ static void *find_map(MDB_txn *txn, MDB_dbi dbi)
 void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes)
 {
     bool exceeded = atomic_load(&env->exceeds_memory);
-    /* The two thresholds differ, so that a state near the limit does not switch back and forth. */
+    /* Readahead is switched off when the state exceeds half of the memory limit, and on again only
+     * when it shrinks to two fifths.  So a state near the threshold does not make the setting flip
+     * back and forth. */
     uint64_t threshold = exceeded ? memory_limit() / 5 * 2 : memory_limit() / 2;
     bool exceeds = used_bytes > threshold;
     if (exceeds == exceeded)
@@ -110,8 +114,8 @@ static void request_leaves(const uintptr_t *leaves, unsigned from, unsigned to)
     }
 }
 
-/* The further a scan has advanced, the more leaf pages are read ahead.  A short scan therefore
- * wastes few disk reads. */
+/* The number of leaf pages to read ahead grows with the number that the scan has already passed.
+ * So a short scan causes few needless disk reads. */
 void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn *txn,
                     enum state_table table, struct slice key)
 {
@@ -124,8 +128,8 @@ void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn
     if (scan->ahead > 0)
         scan->ahead--;
     unsigned wanted = MIN(LEAVES_AHEAD_PER_LEAF * scan->passed, SCAN_LEAVES_MAX);
-    /* Prefetch leaves in batches: wait until fewer than half of the `wanted` leaves remain
-     * prefetched ahead of the cursor. */
+    /* `scan->ahead` leaves beyond the cursor are already prefetched.  Prefetch more only when that
+     * is less than half of `wanted`, so that the leaves are requested in batches. */
     if (scan->ahead >= wanted / 2)
         return;
     struct cold_search search = cold_search_in(env->map, txn, state_table_names[table]);

@@ -2,8 +2,9 @@
  *
  * Normally a page fault also reads the surrounding 128 KiB or more, which loads a small file
  * quickly.  But with a large file, the extra pages are evicted before they are used, and reading
- * them saturates the disk.  So for a large state, a fault reads only one page.  This module
- * requests more pages only for large rows, forward scans and batches of writes. */
+ * them saturates the disk.  So for a large state the kernel's readahead is turned off, and a fault
+ * reads only one page.  This module then asks for further pages where that pays off: for large
+ * rows, forward scans and batches of writes. */
 #ifndef STORAGE_LMDB_INTERNALS_READAHEAD_H
 #define STORAGE_LMDB_INTERNALS_READAHEAD_H
 
@@ -14,8 +15,9 @@
 
 #include <lmdb.h>
 
-/* Sets env->exceeds_memory and turns the kernel's readahead off when `used_bytes` rises above half
- * of the process's memory.  Reverses both when it falls below 40 %.  `txn` must be read-only. */
+/* Call with the state's size, `used_bytes`.  Above half of the process's memory limit, this sets
+ * env->exceeds_memory and turns the kernel's readahead off.  Below 40 %, it clears the flag and
+ * turns readahead back on.  `txn` must be read-only. */
 void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes);
 
 /* Call the functions below only while env->exceeds_memory is set.  None of them waits for the disk.

@@ -57,8 +57,9 @@ int lmdb_env_create(MDB_env **out)
 void lmdb_env_close(MDB_env *env)
 {
     int fd = -1;
-    /* The data file may have been removed, and then the last close frees all its blocks at once.
-     * Keep a descriptor, so that files_close_paced can free them gradually. */
+    /* If the data file has been unlinked, closing its last descriptor would free all of its disk
+     * blocks at once.  So keep a duplicate descriptor, through which files_close_paced frees the
+     * blocks gradually. */
     if (mdb_env_get_fd(env, &fd) == 0)
         fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     loop_reader_detach(env);
@@ -91,9 +92,9 @@ static int find_lock_descriptor(MDB_env *env)
     return fd;
 }
 
-/* A process with the id `id` in LMDB's reader table locks the byte at offset `id` of lock.mdb for
- * as long as it lives.  F_GETLK reports the holder of that lock, with its pid translated into our
- * pid namespace. */
+/* Every process in LMDB's reader table holds a lock on one byte of lock.mdb for as long as it
+ * lives.  The byte's offset is the process's `id` in the table.  F_GETLK reports who holds that
+ * lock, with the pid translated into our pid namespace. */
 bool reader_find_process(MDB_env *env, long id, long *pid)
 {
     struct flock lock = { .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_start = id, .l_len = 1 };

@@ -7,13 +7,14 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* Always call these instead of mdb_env_create and mdb_env_close.  They make LMDB use reader_own_id
- * in place of the pid. */
+/* Always call these instead of mdb_env_create and mdb_env_close.  They make LMDB identify this
+ * process in its reader table by reader_own_id(), because a pid is not unique across pid
+ * namespaces. */
 int lmdb_env_create(MDB_env **out);
 void lmdb_env_close(MDB_env *env);
 
-/* Returns the id by which this process appears in LMDB's reader table.  It is random, and above all
- * real pids. */
+/* Returns the id by which this process appears in LMDB's reader table.  The id is random, and
+ * larger than any real pid. */
 long reader_own_id(void);
 
 /* Returns true if the process that has `id` in the reader table is alive.  Sets *pid to the
@@ -22,7 +23,9 @@ bool reader_find_process(MDB_env *env, long id, long *pid);
 
 /* One occupied slot of the reader table. */
 struct reader_slot {
-    long id;         /* LMDB's id for the process: reader_own_id for ours, or else a pid. */
+    /* The id under which LMDB lists the reader's process.  For this process it is reader_own_id(),
+     * and for other processes it is a pid. */
+    long id;
     size_t thread;   /* The pthread_t of the thread that took the slot. */
     bool is_reading; /* False if the transaction was reset.  `transaction` is 0 in that case. */
     size_t transaction;

@@ -25,12 +25,13 @@ enum {
     /* The bytes that LMDB adds to each row (a "node" in its terms): the node's header, a 2-byte
      * offset in the page, and a byte of padding. */
     NODE_OVERHEAD = NODE_HEADER_SIZE + 3,
-    /* An appended row is charged for its share of the unused gap at the end of its page.  The gap
-     * is assumed to have this size. */
+    /* When rows are appended to a table, LMDB leaves an unused gap at the end of each page.  The
+     * estimate of a row's disk usage includes a share of that gap, which is assumed to have this
+     * size. */
     SHARED_GAP_BYTES = 240,
-    /* For a row of TABLE_REVISIONS, the size that the caller passes always includes two optional
-     * fields: a lease id, and a link to the key's previous change.  The stored row is smaller by
-     * this many bytes if it lacks both. */
+    /* A row of TABLE_REVISIONS has two optional fields: a lease id, and a link to the key's
+     * previous change.  Together they take this many bytes.  Callers always include both in the row
+     * size that they pass, so that size may be too high by this much. */
     OPTIONAL_BYTES = 20,
 };
 
@@ -38,18 +39,21 @@ enum {
  * of the branch pages. */
 static uint64_t with_branches(uint64_t bytes, size_t key_size)
 {
-    /* Each leaf page needs one key in a branch page.  Branch pages are only half full, and need
-     * parent pages of their own.  In total, the branch pages take at most four times the size of a
-     * key for each leaf page, even with the longest keys. */
+    /* Each leaf page needs one key in a branch page.  Branch pages may be only half full, and they
+     * need parent pages of their own.  All levels together take at most BRANCH_FACTOR times the
+     * size of a key for each leaf page, even with the longest keys. */
     enum { BRANCH_FACTOR = 4 };
     uint64_t branch_bytes_per_page = BRANCH_FACTOR * (NODE_OVERHEAD + key_size);
     return bytes + howmany(bytes * branch_bytes_per_page, PAGE_BYTES);
 }
 
-/* Returns the charge (the worst-case disk usage) of a row that is appended to its table.  LMDB
- * fills such pages until the next row does not fit, which leaves a gap at the end of each page.
- * All rows share the cost of a gap of SHARED_GAP_BYTES.  A row larger than SHARED_GAP_BYTES can
- * cause a larger gap, so it is also charged the difference. */
+/* Returns the worst-case disk usage (the "charge") of a row that is appended at the end of its
+ * table.
+ *
+ * When rows are appended, LMDB fills a page until the next row does not fit, which leaves a gap at
+ * the end of the page.  The calculation assumes a gap of SHARED_GAP_BYTES in each page, and spreads
+ * its cost over the page's rows.  A row that is larger than SHARED_GAP_BYTES can cause a larger
+ * gap, so that row is also charged the bytes by which it is larger. */
 static uint64_t appended(size_t key_size, size_t value_size)
 {
     uint64_t node = NODE_OVERHEAD + key_size + value_size;
@@ -59,9 +63,11 @@ static uint64_t appended(size_t key_size, size_t value_size)
 }
 
 /* Returns the charge (the most bytes that the file can grow by) for a row that is inserted between
- * other rows.  The insertion may split a page, so the row is charged its share of the emptier of
- * the two resulting pages.  At worst, that page is one row short of half full, but it has at least
- * one row. */
+ * other rows.
+ *
+ * Insertions split pages, so assume that the row ends up in the emptiest page that a split can
+ * leave.  That page is one row short of half full, but has at least one row.  The page's size is
+ * divided among its rows. */
 static uint64_t inserted(size_t key_size, size_t value_size)
 {
     uint32_t node = (uint32_t)(NODE_OVERHEAD + key_size + value_size);
@@ -76,8 +82,9 @@ static uint64_t in_parts(uint64_t size)
 {
     enum {
         PAGES_DIVISOR = 64, /* Page headers and keys add at most 1/64 to the record's size. */
-        /* The remainder is stored in small rows, whose overhead is at most a fifth of its size:
-         * each row has a key, and an eighth of each page may stay empty. */
+        /* The remainder (the part of the record that does not fill whole pages) is stored in small
+         * rows.  These take at most 1/5 more space than the remainder itself, because each row has
+         * a key, and 1/8 of each page may stay empty. */
         REMAINDER_DIVISOR = 5,
         LAST_PART_BYTES = 32, /* The last row needs its key and header, however short it is. */
     };
@@ -106,9 +113,10 @@ uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_
         return for_links + row_charge(key_size, stored);
 
     uint64_t if_cut = in_parts(record) + row_charge(key_size, PARTS_ID_SIZE);
-    /* The caller's size may be up to OPTIONAL_BYTES too high.  So a row that seems just above
-     * STATE_WHOLE_ROW_MAX may in fact be stored whole, which can cost more than storing it in
-     * parts. */
+    /* The size that the caller has passed may be up to OPTIONAL_BYTES too high, because it includes
+     * fields that the row may lack.  So a row that seems just larger than STATE_WHOLE_ROW_MAX may
+     * in fact be stored whole instead of in parts.  That can take more space, so use the higher of
+     * the two estimates. */
     bool may_be_whole = key_size + stored <= STATE_WHOLE_ROW_MAX + OPTIONAL_BYTES;
     uint64_t if_whole = may_be_whole ? row_charge(key_size, STATE_WHOLE_ROW_MAX - key_size) : 0;
     return for_links + MAX(if_cut, if_whole);

@@ -20,8 +20,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The default size that this store reports is 2^36 bytes (64 GiB), the same as the LMDB store's
- * default map. */
+/* The memory store has no file, but must report a size.  The default is 2^36 bytes (64 GiB), the
+ * same as the default map size of the LMDB store. */
 enum { DEFAULT_BYTES_LOG2 = 36 };
 
 struct log_memory {

@@ -179,8 +179,9 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
         return create_snapshot(store, job);
     case SNAPSHOT_READ:
         return read_chunk(store, job);
-    /* SNAPSHOT_SPOOL asks to copy a `streamed` snapshot to a temporary file.  This store marks a
-     * snapshot as `streamed` only when its disk is full, so there is never space for that copy. */
+    /* SNAPSHOT_SPOOL asks to move a snapshot that is read directly from the state (`streamed`) to a
+     * temporary file.  This store streams a snapshot only when its disk is full, so there is never
+     * space for that file. */
     case SNAPSHOT_SPOOL:
         return ERR_NO_SPACE;
     case SNAPSHOT_DROP:

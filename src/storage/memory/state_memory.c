@@ -18,7 +18,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The store reports 64 GiB as its default size, like the map of the LMDB store. */
+/* The store's default size is 2^36 bytes (64 GiB), the same as the default map size of the LMDB
+ * store. */
 enum { DEFAULT_BYTES_LOG2 = 36 };
 
 struct state_memory {
@@ -116,8 +117,8 @@ static void finish_install(struct memory_disk *disk)
         replace_tables(disk, old);
         memory_tables_free(old);
     }
-    /* The log must continue the state without a gap.  A simulated disk loses no files, so a gap
-     * would be a bug. */
+    /* No entry may be missing between the state's applied index and the start of the log.  A
+     * simulated disk loses no files, so a gap would be a bug. */
     ASSERT(disk->log.base <= applied_index(disk));
 }
 
@@ -310,8 +311,8 @@ static void state_close(struct state_store *store)
 {
     ASSERT(!self(store)->reading);
     self(store)->disk->state_store = NULL;
-    /* A clean close reuses the simulated crash.  With SIZE_MAX, all queued jobs are written
-     * first. */
+    /* Close the store by simulating a crash that loses nothing: SIZE_MAX lets all queued jobs be
+     * written first. */
     state_memory_crash(self(store), SIZE_MAX);
 }
 

@@ -1,4 +1,5 @@
-/* snapshot_file.c - verifies a backup, or the data file of a state, and reads it in place. */
+/* snapshot_file.c - verifies a backup file or a state's LMDB file, and reads its contents directly
+ * from that file. */
 #include <holdfast/snapshot_file.h>
 
 #include "../lmdb/lmdb_env.h"
@@ -43,9 +44,10 @@ static enum err open_stream(struct snapshot_file *file, struct verifier *verifie
     file->store = stream_view_new();
     state_stream_read(&reader, verifier, add_row, file);
     enum err err = row_decoder_feed(&reader.decoder, slice_of(file->map, size));
-    /* If the row stream has not reached its end marker, the file is truncated, and the 32 bytes
-     * that were held back as a hash are really data.  Decode them too, so that the error reports
-     * the right position. */
+    /* The last 32 bytes were left out above, on the assumption that they are the SHA-256 that
+     * etcd's Snapshot method appends.  If the rows have not reached their end marker, the file is
+     * instead truncated, and those bytes are data.  Decode them too, so that the error reports the
+     * right position. */
     if (err == OK && size < file->map_bytes && !reader.decoder.ended)
         err = row_decoder_feed(&reader.decoder, slice_of((char *)file->map + size, ETCD_HASH_SIZE));
     err = state_stream_end(&reader, err);

@@ -2,9 +2,11 @@
  * new state file.
  *
  * A transfer can resume after a restart, although its byte offset is not recorded.  The restarted
- * process finds the offset by encoding the stored rows again.  This works because each LMDB commit
- * ends at a block boundary, and equal rows always encode to equal bytes.  The checksum of the next
- * block depends on all earlier blocks, so a match proves that the crash has changed no row. */
+ * process finds the offset by encoding the rows in the new file again.  This works because the file
+ * is committed only at the end of a block, and equal rows always encode to equal bytes.
+ *
+ * The checksum of each block also depends on all earlier blocks.  So if the next block that arrives
+ * has the expected checksum, the stored rows have survived the restart unchanged. */
 #include "snapshot_incoming.h"
 #include "../crash_point.h"
 #include "../files.h"
@@ -81,8 +83,9 @@ static enum err replay_piece(void *arg, struct slice piece, const struct stream_
 {
     struct incoming *in = arg;
     if (first == NULL && in->size > 0 && !in->progress.verified) {
-        /* To resume a transfer, the rows received so far are encoded again, and the encoder ends
-         * them with a trailer.  Skip that trailer, because the sender may have more rows. */
+        /* This piece is the stream's trailer.  Resuming a transfer encodes the rows received so far
+         * again, and the encoder always adds a trailer after the last row.  Skip it, because the
+         * sender may have more rows to send. */
         return OK;
     }
     in->size += piece.size;
@@ -117,12 +120,12 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     return err == OK && in->size <= job->info.size;
 }
 
-/* Discards the current state to make space for the snapshot, if the job allows that and the
- * snapshot would then fit.  Returns false if the state is kept.
+/* Frees disk space for the incoming snapshot by discarding the node's current state.  Does so only
+ * if the job allows it and the snapshot would then fit.  Returns false if the state is kept.
  *
- * The data file is renamed instead of deleted.  The rename is atomic, needs no disk space, and
- * tells the next startup that the state was discarded rather than damaged.  The file's blocks are
- * freed only at that startup, because this process still reads the file. */
+ * The state's data file is renamed instead of deleted.  A rename is atomic and needs no disk space.
+ * The new name also tells the next startup that the state was discarded rather than damaged.  This
+ * process still reads the file, so its blocks are freed only at the next startup. */
 static bool discard_state(const struct incoming *in, const struct snapshot_job *job,
                           uint64_t needed, uint64_t map)
 {
@@ -135,9 +138,11 @@ static bool discard_state(const struct incoming *in, const struct snapshot_job *
            rename(file, discarded) == 0;
 }
 
-/* Checks that the snapshot fits on the disk and in LMDB's map.  An LMDB file never shrinks, so if
- * the current state has filled the disk, it may have to be discarded first.  In that case the
- * process exits, and fetches the snapshot after its restart. */
+/* Checks that the snapshot fits on the disk and in LMDB's map.
+ *
+ * The current state may have filled the disk, and an LMDB file never shrinks.  So this function may
+ * have to delete the current state to make room.  The process then exits, and fetches the snapshot
+ * after its restart. */
 static enum err check_space(const struct incoming *in, const struct snapshot_job *job)
 {
     const struct snapshot_info *info = &job->info;

@@ -51,8 +51,8 @@ struct snapshot_lmdb {
      * (the scrub) stops when this is not 0. */
     atomic_uint waiting;
 
-    /* The number that the newest outgoing snapshot got.  Only the snapshot thread uses this field
-     * and those below. */
+    /* Outgoing snapshots are numbered, and this is the number of the newest.  Only the snapshot
+     * thread uses this field and those below. */
     uint64_t last_number;
     struct slot {
         /* The number by which jobs name this snapshot, or 0 if the slot is free. */
@@ -75,13 +75,16 @@ static struct snapshot_lmdb *self(struct snapshot_store *store)
  * the pauses is limited, to keep the file from growing. */
 
 enum {
-    /* The scrub works for at least this long between two pauses. */
+    /* The scrub (the background check of the state's file) works for at least this long between two
+     * pauses. */
     SLICE_US = 2000,
     PAUSE_TIMES = 4, /* A pause is this many times as long as the work before it. */
-    /* The limit on a single pause.  A job that is submitted during a pause has to wait until the
-     * pause ends. */
+    /* The longest single pause of the scrub (the background check of the state file for damage).
+     * It is short because a job that is submitted during a pause has to wait until the pause
+     * ends. */
     PAUSE_MAX_US = 200 * 1000,
-    /* Once its pauses add up to this time, the scrub continues at full speed. */
+    /* Once its pauses add up to this time, the scrub (the background check of the state) continues
+     * at full speed. */
     TOTAL_PAUSE_MAX_US = 60 * 1000 * 1000,
 };
 
@@ -132,7 +135,8 @@ static enum err work_on_outgoing(struct snapshot_lmdb *store, struct task *task)
     struct snapshot_job *job = task->job;
     bool is_new = job->type == SNAPSHOT_COPY;
     struct slot *slot = store->slots, *end = slot + SNAPSHOT_FILES_MAX;
-    /* For a new snapshot, search for a free slot, whose `number` is 0. */
+    /* Find the slot of the snapshot that the job refers to.  A new snapshot needs a free slot
+     * instead, and free slots have the `number` 0. */
     uint64_t number = is_new ? 0 : job->file;
     while (slot < end && slot->number != number)
         slot++;
@@ -246,9 +250,9 @@ static void snapshot_submit(struct snapshot_store *base, struct snapshot_job *jo
     writer_submit(store->writer, &task->link);
 }
 
-/* Frees the task, and returns its job, which belongs to the submitter.  Releases `job->bytes` of a
- * SNAPSHOT_WRITE.  If the store is closing, also releases `job->bytes` of a SNAPSHOT_READ, because
- * the submitter will never receive the result. */
+/* Frees the task, and returns its job, which belongs to the submitter.  For a SNAPSHOT_WRITE, this
+ * also releases `job->bytes`.  For a SNAPSHOT_READ, it releases them only if the store is closing,
+ * because the submitter will then never receive the result. */
 static struct snapshot_job *end_task(struct job_link *link, bool is_closing)
 {
     struct snapshot_job *job = ((struct task *)link)->job;

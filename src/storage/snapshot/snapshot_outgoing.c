@@ -2,9 +2,10 @@
  * snapshot needs no disk space.
  *
  * The snapshot is a stream of pieces: a header, blocks of rows, and a trailer (row_stream.h).  When
- * the snapshot is created, a scan verifies all rows, and computes the size and the checksum to
- * announce.  The scan also notes the offset and the first key of each block.  When a block is read
- * later, it is encoded again, starting from its first key. */
+ * the snapshot is created, a scan verifies all rows, and computes the size and the checksum that
+ * are announced to the receiver.  The scan does not keep the blocks, but only the offset and the
+ * first key of each.  When the receiver asks for a block, the block is encoded again, starting from
+ * that key. */
 #include "snapshot_outgoing.h"
 
 #include "../crash_point.h"
@@ -50,7 +51,8 @@ struct piece {
     uint64_t offset, size, seed;
     /* The table of the block's first row, or STATE_TABLES for the header and the trailer. */
     unsigned table;
-    /* For a block, the key of its first row.  For the header and the trailer, all their bytes. */
+    /* If the piece is a block, the key of its first row.  If it is the header or the trailer, all
+     * of its bytes. */
     struct blob *bytes;
 };
 
@@ -108,8 +110,8 @@ enum err outgoing_new(struct state_env *state, struct snapshot_job *job, struct 
         err = verifier_compare(&verifier);
     if (err == OK && verifier_load(&verifier, out->view) != OK) {
         /* The checksums match, but the state machine cannot load the data.  Do not return
-         * ERR_CORRUPT, which would restart the node for a repair: the check at startup would find
-         * no damage. */
+         * ERR_CORRUPT.  That would restart the node in order to repair the state, but the restart
+         * would be useless, because the check at startup would find no damage. */
         err = ERR_IO;
     }
     job->info = verifier.info;
@@ -222,8 +224,8 @@ enum err outgoing_read(struct outgoing *out, struct snapshot_job *job)
     return job->bytes != NULL ? OK : ERR_IO;
 }
 
-/* The temporary file is unlinked right after its creation, so that it disappears with the
- * process. */
+/* Moves the snapshot to a temporary file.  The file is unlinked right after its creation, so that
+ * it disappears with the process. */
 enum err outgoing_spool(struct outgoing *out, const char *path)
 {
     struct slice part = { 0 };

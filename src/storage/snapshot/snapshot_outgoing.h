@@ -21,9 +21,9 @@ MUST_CHECK enum err outgoing_new(struct state_env *state, struct snapshot_job *j
                                  struct outgoing **out);
 MUST_CHECK enum err outgoing_read(struct outgoing *out, struct snapshot_job *job);
 MUST_CHECK enum err outgoing_spool(struct outgoing *out, const char *path);
-/* Sets *bytes to the part of the snapshot from `offset` to the end of the block that contains
- * `offset`.  The bytes are valid until the next call.  Do not call this after outgoing_spool has
- * moved the snapshot to a temporary file. */
+/* A snapshot's byte stream is divided into blocks.  Sets *bytes to the stream's bytes from `offset`
+ * to the end of the block that contains `offset`.  The bytes are valid until the next call.  Do not
+ * call this after outgoing_spool has moved the snapshot to a temporary file. */
 MUST_CHECK enum err outgoing_peek(struct outgoing *out, uint64_t offset, struct slice *bytes);
 /* Frees the snapshot, and releases its read transaction or its temporary file.  `out` may be
  * NULL. */

@@ -1,10 +1,12 @@
 /* snapshot_swap.c - replaces the state by a verified snapshot.  A crash at any point leaves the old
- * state or the new one, and the log says which one is valid.
+ * state or the new one, and the log store says which one is valid.
  *
  * Before the swap, a transaction on the log store writes the snapshot's "<index> <term>" to the
- * `meta` row `install`.  That transaction also removes log entries that the old state would need,
- * so there is no way back.  If the node starts and its state's applied index is below the index in
- * `install`, it must complete the swap. */
+ * `meta` row `install`.  The same transaction removes log entries that the old state would need.
+ * Once it has committed, the node can no longer go back to the old state.
+ *
+ * So if a node starts and finds its state's applied index below the index in `install`, it must
+ * complete the swap. */
 #include "snapshot_swap.h"
 
 #include "../crash_point.h"
@@ -69,12 +71,13 @@ static void log_set_aside(const char *path)
                       set_aside_folder(slot), path);
 }
 
-/* Finishes saving the data that a snapshot replaces.  If that data must be kept, the folder
- * `set-aside.new` exists, and already holds the old log entries.  This function moves the old state
- * into the folder, gives the folder its final name, and returns true.
+/* Finishes saving a copy of the data that a snapshot replaces.  If a copy is needed, the folder
+ * `set-aside.new` already exists and holds the old log entries.  This function then moves the old
+ * state into the folder, gives the folder its final name, and returns true.
  *
- * If there is no old state to move, the process crashed before the installation began.  The node's
- * log then still has the entries, so the folder is removed. */
+ * If the folder exists but there is no old state to move, the process crashed before the snapshot's
+ * installation began.  The node's own log then still has the entries, so the function removes the
+ * folder and returns false. */
 static bool finish_setting_aside(int *code, const char *path)
 {
     static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;

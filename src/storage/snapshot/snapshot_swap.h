@@ -13,8 +13,9 @@
 /* While a node fetches a replacement for its damaged state, it runs on an empty state in this
  * directory. */
 #define EMPTY_STATE_DIRECTORY "state.empty"
-/* When a snapshot replaces local data that must be preserved, that data is collected in this
- * folder: first the log entries, and then the old state. */
+/* A node may have writes that an incoming snapshot lacks.  It then keeps its old data for the
+ * operator, and collects that data in this folder: first the log entries, and then the old
+ * state. */
 #define SETTING_ASIDE_DIRECTORY "set-aside.new"
 #define CHECK_FILE "CHECK" /* If this file exists, the next start verifies the log and the state. */
 #define SPOOL_FILE "snapshot.spool"
@@ -29,10 +30,10 @@ int swap_in(const char *path);
  * 0 or an errno. */
 int swap_clear(const char *path);
 
-/* Finishes a snapshot installation that was interrupted, or that is recorded as pending in the row
- * `install` of the log's `meta` table.  Then checks that no entry is missing between the state and
- * the log.  Call this at startup, with the directory locked.  `has_state` says whether the folder
- * `state` exists. */
+/* Call this at startup, with the data directory `path` locked.  Finishes a snapshot installation
+ * that was interrupted, or that is recorded as pending in the row `install` of the log's `meta`
+ * table.  Then checks that there is no gap between the last entry applied to the state and the
+ * first entry of the log.  `has_state` says whether the folder `state` exists. */
 MUST_CHECK enum err swap_recover(const char *path, bool has_state, const struct identity *identity,
                                  char *message);
 

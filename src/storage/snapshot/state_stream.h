@@ -12,9 +12,12 @@
  * begins at the table and key of `from`, or at the first row if `from` is NULL. */
 MUST_CHECK enum err state_stream_scan(struct state_store *store, const struct stream_row *from,
                                       stream_row_fn *fn, void *arg);
-/* Encodes the whole state with `encoder`, and frees the encoder's buffers.  `space` is the disk
- * space that a receiver needs, and goes into the stream's header.  The function also passes each
- * row to `verifier`, and fills in verifier->info.  The caller must call verifier_compare itself. */
+/* Encodes the whole state as a snapshot stream with `encoder`, and then frees the encoder's
+ * buffers.  `space` is the disk space that a receiver of the snapshot needs, and goes into the
+ * stream's header.
+ *
+ * Each row is also passed to `verifier`, and verifier->info is filled in.  To finish the
+ * verification, the caller must then call verifier_compare. */
 MUST_CHECK enum err state_stream_write(struct state_store *store, uint64_t space,
                                        struct verifier *verifier, struct row_encoder *encoder);
 

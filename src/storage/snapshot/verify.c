@@ -1,10 +1,12 @@
-/* verify.c - decides whether a state is complete and undamaged, for snapshot installation, restore
- * and doctor.
+/* verify.c - decides whether a state file is complete and undamaged.  Snapshot installation,
+ * restore and `holdfast doctor` use it.
  *
- * page_check.c reads the file without LMDB, and delivers its rows.  This file checks each row by
- * itself, counts the keys, and adds up the checksums.  The state's `meta` table records what those
- * totals must be.  Only a file that has passed these checks is opened with LMDB, so that the state
- * machine can try to load it. */
+ * page_check.c reads the file without LMDB, and passes each row to this module.  This module
+ * validates the row, counts the keys, and adds up the rows' checksums.  The count and the sum must
+ * match the totals recorded in the state's `meta` table.
+ *
+ * Only a file that has passed these checks is opened with LMDB.  As a last check, the state machine
+ * then tries to load it. */
 #include <holdfast/verify.h>
 
 #include "../format_version.h"
@@ -208,8 +210,9 @@ enum err verify_pages(struct verifier *verifier, int fd)
         return FAULT(verifier, err, "cannot be read after its first %s: %s",
                      COUNTED(verifier->keys, "key"),
                      err == ERR_CORRUPT ? "a page is damaged or missing" : err_text(err));
-    /* The row "format" was not found, but the file has all our databases and some damaged rows.
-     * Assume that "format" is one of those rows, and report the damage. */
+    /* The row "format", which identifies the file as Holdfast's, was not found.  But the file has
+     * all our databases, and some of its rows are damaged.  So assume that "format" is one of the
+     * damaged rows, and report damage rather than a foreign file. */
     if (verifier->format[0] == '\0' && verifier->damaged_rows > 0 &&
         scan.n_tables == STATE_DATABASES)
         return verifier_compare(verifier);

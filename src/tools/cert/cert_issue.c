@@ -167,8 +167,9 @@ static bool fill_authority(X509 *ca, const X509 *before, EVP_PKEY *key, uint64_t
     char name[64];
     uint32_t number;
     random_bytes(&number, sizeof number);
-    /* The name gets a random number, because two authorities with the same name are easily
-     * confused.  A renewal keeps the name of the certificate `before` instead. */
+    /* Put a random number into the name, because two authorities with the same name are easily
+     * confused.  When the CA's certificate is renewed, `before` is the old certificate, and its
+     * name is kept instead. */
     snprintf(name, sizeof name, "Holdfast CA %08x", number);
     return set_basics(ca, key, valid_ms) &&
            (before != NULL ? X509_set_subject_name(ca, X509_get_subject_name(before)) == 1

@@ -1,6 +1,6 @@
-/* directory_check.c - helpers for doctor's checks of a data directory.  They ensure that the repair
- * advice is printed only once, and prepare the message to print in case a damaged page crashes
- * LMDB. */
+/* directory_check.c - helpers for doctor's checks of a data directory.  The helpers make sure that
+ * the repair advice is printed only once.  They also prepare the message that doctor prints if a
+ * damaged page makes LMDB crash. */
 #include "directory_check.h"
 
 #include "../offline.h"

@@ -19,8 +19,8 @@ struct directory_check {
     /* The open log and state.  Each is NULL if its file is missing or cannot be opened. */
     struct readonly *log, *state;
     /* The index and the term of the last entry that the node has dropped from the start of its log.
-     * They must be read before `applied`, or a running node could seem to have a gap between its
-     * state and its log. */
+     * Read them before `applied`.  A running node advances both, so in the opposite order `base`
+     * could overtake the `applied` that was read, which would look like missing entries. */
     uint64_t base, base_term;
     uint64_t applied;   /* The index of the last log entry that the state's file includes. */
     bool applied_known; /* False if the state cannot be read. */

@@ -156,7 +156,8 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
     char lineage[LINEAGE_TEXT_MAX] = "";
     copy_text(json, "lineage", lineage, sizeof lineage);
-    /* A cluster that was never restored or recovered reports no lineage: it is its own origin. */
+    /* The lineage names the original cluster from which a cluster was restored or recovered.  Any
+     * other cluster reports no lineage, and counts as its own origin. */
     if (!lineage_parse(lineage, &out->lineage))
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
     copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
@@ -252,8 +253,8 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
 }
 
 /* Reads the list "survivors" from a node's /status, and adds the entries that `cluster` does not
- * have yet.  A survivor is a remaining member of an earlier cluster, whose other members have been
- * replaced by a new cluster. */
+ * have yet.  A survivor is a node that still has an earlier cluster's data, while a new cluster
+ * runs at the addresses of its former peers. */
 static void read_survivors(struct holdfast_bytes bytes, struct observed_node *node,
                            struct observed_cluster *cluster)
 {
@@ -326,9 +327,11 @@ static void query_members(struct holdfast *db, const char *node, struct observed
     holdfast_result_free(result);
 }
 
-/* The endpoints may lead to nodes of several clusters, for example if one node has lost its disk
- * and started anew.  The first node to answer may belong to the wrong cluster.  So ask each cluster
- * for its members, choose the best one with doctor_is_better_cluster, and leave it in *out. */
+/* Chooses the cluster that doctor reports on, and leaves it in *out.  The endpoints may lead to
+ * nodes of several clusters, for example if one node has lost its disk and started anew.  On entry,
+ * *out describes the cluster of the first node that answered, which may be the wrong one.  So this
+ * function asks each other cluster for its members, and keeps the best according to
+ * doctor_is_better_cluster. */
 static void choose_cluster(struct holdfast *db, struct observed_cluster *out)
 {
     struct observed_cluster *other = memory_new(sizeof *other);
@@ -361,8 +364,9 @@ static void sample(struct holdfast *db, struct observed_cluster *out)
             query_members(db, out->nodes[i].url, out);
 }
 
-/* Returns true if there is one leader, all responding nodes follow it, and it reaches all of them.
- * Otherwise an election or a restart may be in progress, and a later look may differ. */
+/* Returns true if there is one leader, all responding nodes follow that leader, and the leader
+ * reaches all of them.  Otherwise an election or a restart may be in progress, and querying the
+ * nodes again may give a different result. */
 static bool is_stable(const struct observed_cluster *cluster)
 {
     unsigned leaders = 0;
@@ -400,8 +404,8 @@ static bool any_behind(const struct observed_cluster *cluster)
     return false;
 }
 
-/* Asks the leader again after a pause, and marks as `stuck` each member that is still behind and
- * has acknowledged no further entry. */
+/* Waits briefly, and then asks the leader again for the members' progress.  Marks a member as
+ * `stuck` if it is still behind and has acknowledged no further entry in the meantime. */
 static void find_stuck(struct holdfast *db, struct observed_cluster *cluster)
 {
     struct observed_cluster *later = memory_new(sizeof *later);

@@ -1,10 +1,10 @@
 /* doctor_diagnose.c - turns what `holdfast doctor` has observed of a cluster into findings with
- * advice.  It checks the leader, the members, the quorum, replication lag, digests and backups
- * itself, and calls the other modules for the rest.
+ * advice.  This file checks the leader, the members, the quorum, replication lag, state checksums
+ * (digests) and backups.  It calls doctor's other modules for the remaining checks.
  *
- * A "node" here is a process at an HTTP address that doctor has tried, and a "member" is an entry
- * in the cluster's configuration.  Many findings come from matching the two lists.  This code does
- * no I/O except printing, so tests can pass it any cluster. */
+ * A "node" here is a process at an HTTP address that doctor has tried.  A "member" is an entry in
+ * the cluster's configuration.  Many findings come from matching the nodes against the members.
+ * This code does no I/O except printing, so tests can pass it any cluster. */
 #include <holdfast/address.h>
 #include <holdfast/arithmetic.h>
 #include <holdfast/client.h>
@@ -30,9 +30,9 @@
 
 enum { BACKUP_AGE_MAX_HOURS = 48, HOUR_MS = 3600 * 1000 };
 
-/* Returns true if a node that is still forming the cluster has heard from `member`.  Doctor may be
- * unable to ask such a member itself: members announce their HTTP addresses through the log, and a
- * new cluster has no log entries yet. */
+/* Returns true if some node that is still forming the cluster has heard from `member`.  `holdfast
+ * doctor` may be unable to contact `member` directly at this stage.  Members announce their HTTP
+ * addresses through the log, and a new cluster has no log entries yet. */
 static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
                                   const struct observed_member *member)
 {
@@ -47,8 +47,9 @@ static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
     return false;
 }
 
-/* Returns true if the leader can reach `member`.  Without a report from a leader, the member counts
- * as reachable if it has answered either doctor or a node that is still forming the cluster. */
+/* Returns true if the leader can reach `member`.  If no leader has reported on the members,
+ * `member` counts as reachable in two cases: it has answered `holdfast doctor` itself, or it has
+ * answered a node that is still forming the cluster. */
 static bool is_reachable(const struct observed_cluster *cluster,
                          const struct observed_member *member)
 {
@@ -58,12 +59,13 @@ static bool is_reachable(const struct observed_cluster *cluster,
     return member->health != HEALTH_DOWN;
 }
 
-/* Finds a node that cannot connect to `member`, preferably the leader.  Returns that node's report
- * of the failure and sets *from to the node, or returns NULL if there is none.
+/* Finds a node that reports that it cannot connect to `member`.  If several nodes do, the leader is
+ * preferred.  Returns the node's report and sets *from to the node.  Returns NULL if there is no
+ * such node.
  *
- * A link can work despite such a failure, if the member has connected to the node instead.  If
- * `calls_back` is true, only those links are searched.  If it is false, only the other links
- * are. */
+ * The node may still reach `member` over a connection that `member` has opened to it.  With
+ * `calls_back` true, only nodes that have such a connection are considered.  With false, only nodes
+ * without one are considered. */
 static const struct observed_link *failed_link(const struct observed_cluster *cluster,
                                                const struct observed_member *member,
                                                bool calls_back, const struct observed_node **from)
@@ -108,9 +110,11 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
 
 /* ---- Choosing the cluster to diagnose, if nodes of several clusters respond */
 
-/* Returns true if `cluster` was restored from a backup, while the cluster `id` was started empty
- * with the same initial members.  The id alone shows this, because a cluster that starts empty has
- * the plain hash of its initial members as its id. */
+/* Compares two clusters.  Returns true if `cluster` was restored from a backup, and the other
+ * cluster, whose id is `id`, was started empty with the same initial members.
+ *
+ * The two ids are enough to tell.  The id of a cluster that starts empty is the hash of its initial
+ * members' ids, and a restored cluster has a different id. */
 static bool lacks_backup(const struct observed_cluster *cluster, const char *id)
 {
     raft_id ids[MEMBERS_MAX];
@@ -147,8 +151,8 @@ static struct lineage lineage_of(const struct observed_cluster *cluster)
 }
 
 /* Returns a score for how likely it is that the user wants to diagnose `cluster` rather than
- * `other`.  Each criterion has its own bits in the score, so it outweighs all criteria with lower
- * bits. */
+ * `other`.  Each criterion uses its own bits of the score, so a criterion with higher bits
+ * outweighs all those with lower bits together. */
 static unsigned weight(const struct observed_cluster *cluster, const struct observed_cluster *other)
 {
     enum {
@@ -190,9 +194,11 @@ static bool is_its_address(const struct observed_node *node, const struct observ
 }
 
 /* Returns true if `node` belongs to another cluster, and runs in place of the unreachable `member`.
- * That happens when a member is restarted with an empty directory.  The node is matched to the
- * member by HTTP address or by id.  The id is needed for a member that never ran: it has announced
- * no HTTP address, but its id is a hash of its Raft address. */
+ * That happens when a member is restarted with an empty directory.
+ *
+ * The node and the member match if they have the same HTTP address or the same id.  A member that
+ * never ran has announced no HTTP address.  Its id still matches, because the id is a hash of the
+ * Raft address. */
 static bool is_in_place_of(const struct observed_cluster *cluster, const struct observed_node *node,
                            const struct observed_member *member)
 {
@@ -221,8 +227,9 @@ static const char *join_address(const struct observed_cluster *cluster,
     return join;
 }
 
-/* Writes to `out` the advice for the unreachable member `gone`.  The advice depends on whether the
- * cluster has formed yet, and on whether a node of another cluster runs in the member's place. */
+/* Writes to `out` the advice for the unreachable member `gone`.  The advice depends on whether
+ * `cluster` has formed yet, and on whether a node of a different cluster now responds with the
+ * address or the id of `gone`. */
 static void advise_recovery(const struct observed_cluster *cluster,
                             const struct observed_member *gone, char *out, size_t size)
 {
@@ -327,8 +334,8 @@ static bool check_links(struct report *report, const struct observed_cluster *cl
     return true;
 }
 
-/* Returns the report of the node `from` that large packets do not reach the member with the id
- * `to`, or NULL if there is no such report. */
+/* If the node `from` has reported that its large packets do not reach the member with the id `to`,
+ * returns that report.  Otherwise returns NULL. */
 static const struct narrow_link *narrow_link(const struct observed_node *from, const char *to)
 {
     for (uint32_t i = 0; from != NULL && i < from->n_narrow; i++)
@@ -508,9 +515,9 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
 
 /* ---- Checking the leader and the quorum */
 
-/* Reports a new cluster that is still waiting for its initial members.  If some members cannot
- * start, the advice is to start one node alone and let the others join it.  The advice picks the
- * running node with the lowest address, to agree with the advice that the nodes write to their
+/* Reports a new cluster that is still waiting for its initial members.  In case some members cannot
+ * start, the report advises starting one node alone and letting the others join it.  It suggests
+ * the running node with the lowest address, because the nodes suggest that same node in their own
  * logs. */
 static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
 {
@@ -645,7 +652,8 @@ static void check_quorum(struct report *report, const struct observed_cluster *c
                          bool witness_refuses)
 {
     /* During a membership change (joint consensus), the cluster also needs a majority of the voters
-     * that stay.  If that majority is unreachable, report the counts for the staying voters. */
+     * that will remain after the change.  If no majority of those is reachable, report their counts
+     * instead of the counts for all voters. */
     struct votes count = count_votes(cluster, true), staying = count_votes(cluster, false);
     if (staying.reachable < staying.all / 2 + 1)
         count = staying;

@@ -9,14 +9,14 @@
 /* Runs all checks on `cluster`, and prints the findings without a summary. */
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 
-/* If nodes of two clusters respond, doctor has to choose which cluster to diagnose.  Returns true
- * if `one` is the better choice.  Both arguments must have the same list of nodes. */
+/* If the nodes that respond belong to two different clusters, `holdfast doctor` must choose which
+ * cluster to diagnose.  Returns true if `one` is a better choice than `other`.  The `nodes` array
+ * of each argument must hold the same nodes: all that were queried, from either cluster. */
 bool doctor_is_better_cluster(const struct observed_cluster *one,
                               const struct observed_cluster *other);
 
-/* Returns true if the members that doctor can reach are exactly those that the cluster's own nodes
- * can reach, and no member lags behind.  A false result may mean that a member has just started or
- * stopped. */
+/* Returns true if doctor and the cluster's own nodes agree on which members are reachable, and no
+ * member lags behind.  A false result may only mean that a member has just started or stopped. */
 bool doctor_views_agree(const struct observed_cluster *cluster);
 
 #endif

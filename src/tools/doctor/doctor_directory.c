@@ -213,9 +213,9 @@ static void check_install(struct directory_check *check)
     check->applied = check->install;
 }
 
-/* Checks that the log still has every entry that the state has not applied.  The check is reliable
- * even while the node runs, because the start of the log (`base`) was read before `applied`, and
- * both values only grow. */
+/* Checks that the log still has every entry that the state has not applied.  A running node cannot
+ * cause a false alarm: the start of the log (`base`) was read before `applied`, and both values
+ * only grow. */
 static void check_no_gap(struct directory_check *check)
 {
     if (check->log != NULL && check->applied_known && check->base > check->applied)

@@ -63,8 +63,9 @@ static void check_identity(struct directory_check *check)
         passed(check->report, "identity", "node %s, id %s, cluster %s", name, id, cluster);
 }
 
-/* A witness stores no log entries, only a position called its mark.  It refuses to vote for a node
- * whose log ends before that position. */
+/* Checks a witness's mark.  A witness is a voter that stores no log entries, only one log position
+ * (index and term), called its mark.  The witness refuses to vote for a node whose log ends before
+ * the mark. */
 static void check_mark(struct directory_check *check)
 {
     char text[META_TEXT_MAX];
@@ -114,7 +115,8 @@ static void check_fault_flags(struct directory_check *check)
 
 /* ---- Checking how full each LMDB map is */
 
-/* Returns the statistics of the log's or the state's file, or all zeros if they cannot be read. */
+/* Returns the statistics of the LMDB file that `readonly` has open, or all zeros if they cannot be
+ * read. */
 static struct readonly_stats stats_of(struct readonly *readonly)
 {
     struct readonly_stats stats;

@@ -4,8 +4,9 @@
 
 #include "directory_check.h"
 
-/* Reports these problems: the log and the state belong to different nodes, the node has recorded a
- * fault, an LMDB map is nearly full, or a process keeps a read transaction open. */
+/* Checks for these problems, and reports them: the log and the state belong to different nodes, the
+ * node has recorded a fault in its files, an LMDB map is nearly full, or a process keeps a read
+ * transaction open. */
 void doctor_check_meta(struct directory_check *check);
 
 #endif

@@ -1,6 +1,6 @@
 /* doctor_nodes.c - derives findings from each node's own /status: its alarms, the limits that it
- * has reached, and protections that are switched off.  It also compares the nodes' disks, clocks
- * and versions. */
+ * has reached, and whether it accepts connections without TLS or authentication.  It also compares
+ * the nodes' disks, clocks and versions. */
 #include "doctor_nodes.h"
 
 #include "doctor_space.h"

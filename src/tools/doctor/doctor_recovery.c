@@ -15,8 +15,8 @@ bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, stru
     return strcmp(a_key, b_key) < 0;
 }
 
-/* Returns true if a cluster could be recovered from this node.  A long log is not enough: the
- * node's state must not be damaged, and must not differ from the majority's state. */
+/* Returns true if a cluster could be recovered from this node's data.  The node must store data,
+ * and its state must be neither damaged nor different from the majority's state. */
 static bool has_sound_data(const struct observed_node *node)
 {
     return !node->witness && !node->bootstrapping &&

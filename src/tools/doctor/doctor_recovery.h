@@ -13,8 +13,8 @@
 bool doctor_is_better_to_recover(struct raft_position a, const char *a_key, struct raft_position b,
                                  const char *b_key);
 
-/* Returns the responding node of the cluster that has the most recent log.  It ignores witnesses
- * and nodes with damaged data, and returns NULL if no other node is left. */
+/* Returns the node with the most recent log among the cluster's responding nodes.  Witnesses and
+ * nodes with damaged data are ignored.  Returns NULL if no node qualifies. */
 const struct observed_node *doctor_node_to_recover(const struct observed_cluster *cluster);
 
 #endif

@@ -13,8 +13,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Returns the first node of the cluster with the id `id` that can serve clients: it knows a leader,
- * and has not stopped serving because of a newer cluster.  Returns NULL if there is none. */
+/* Returns the first node that belongs to cluster `id` and can serve clients, or NULL if there is
+ * none.  A node can serve if it knows a leader, and is not fenced (it has not stopped serving
+ * because a newer cluster replaced its own). */
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {
     for (uint32_t i = 0; i < all->n_nodes; i++) {
@@ -34,8 +35,8 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
     char advice[2 * HOLDFAST_URL_MAX + 400];
     if (other == NULL || (successor == NULL && (ours == NULL || other->keys == 0)))
         return false;
-    /* The caller calls this function for each node of the other cluster.  To print the finding only
-     * once, print it only when `foreign` is that cluster's first serving node. */
+    /* This function is called for each node of the other cluster, but the split should be reported
+     * only once.  So report it only when `foreign` is that cluster's first serving node. */
     if (other != foreign)
         return true;
     if (successor != NULL)
@@ -80,9 +81,9 @@ static void report_other(struct report *report, const struct observed_node *node
             node->other_cluster_at);
 }
 
-/* Prints one finding for all fenced nodes of the cluster `id`.  A node is fenced if it has stopped
- * voting and serving because it found a newer copy of its cluster.  Returns false if no node is
- * fenced. */
+/* Prints a single finding that covers all fenced nodes of the cluster `id`.  Returns false if there
+ * are none.  A node is fenced if it has stopped voting and serving because a restored or recovered
+ * copy has replaced its cluster. */
 static bool report_fence(struct report *report, const struct observed_cluster *all, const char *id)
 {
     char names[HOLDFAST_NODES_MAX * (NODE_NAME_MAX + 2)] = "", advice[2 * ADDRESS_MAX + 600];
@@ -116,11 +117,11 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
            report_fence(report, cluster, cluster->id);
 }
 
-/* Reports a split: the node `old` has discovered a newer cluster that was recovered or restored
- * from the cluster of `old`.
+/* Reports that the node `old` has discovered a newer cluster, which was recovered or restored from
+ * its own cluster.
  *
  * The report suggests running `member remove` in the old cluster, and that command needs a leader.
- * So if possible, the suggested --endpoints is an old node that has a leader. */
+ * So if possible, the suggested --endpoints names a node of the old cluster that knows a leader. */
 static void report_old_side(struct report *report, const struct observed_cluster *all,
                             const struct observed_node *old)
 {
@@ -131,9 +132,10 @@ static void report_old_side(struct report *report, const struct observed_cluster
         report_newer(report, old, old->url);
 }
 
-/* Reports a split: an old cluster is still running next to a newer one that was recovered or
- * restored from it.  Nodes of both clusters may raise an alarm about that.  An alarm from the old
- * cluster is preferred, because only its nodes know that the other cluster is a newer copy. */
+/* Reports a split: an old cluster is still running next to a newer cluster that was recovered or
+ * restored from it.  Nodes of both clusters may raise an alarm about the split.  If both do, this
+ * function reports the old cluster's alarm, because only the old nodes know that the other cluster
+ * is a newer copy. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *old = NULL, *new = NULL;

@@ -6,9 +6,12 @@
 #include "doctor_report.h"
 #include "observed_cluster.h"
 
-/* Checks the node `foreign`, which responds but belongs to another cluster.  If that cluster serves
- * clients too, this reports the split and returns true.  `successor` is a node whose cluster was
- * recovered or restored from the cluster of `foreign`, or NULL. */
+/* `foreign` is a node that responds, but belongs to a different cluster than the one that doctor is
+ * examining.  If the cluster of `foreign` serves clients too, this function reports the split and
+ * returns true.
+ *
+ * If some cluster was recovered or restored from the cluster of `foreign`, `successor` is a node of
+ * that newer cluster.  Otherwise it is NULL. */
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *foreign, const struct observed_node *successor);
 

@@ -79,9 +79,10 @@ static bool on_key(void *arg, const struct kv_item *item, struct key_lease lease
     return check->damaged_values < check->damaged_changes;
 }
 
-/* Reports the keys whose current value is damaged.  The key stored in a damaged row cannot be
- * trusted, so this function reads every key and notes which reads fail.  The remaining damaged rows
- * hold old versions, and only their number is reported. */
+/* Called after damaged rows were found in the history, which holds both current and old values.
+ * Reports each key whose current value is damaged.  The key stored in a damaged row cannot be
+ * trusted, so this function reads every key and notes which reads fail.  The other damaged rows
+ * hold old values, and only their number is reported. */
 static void report_damaged_changes(struct state_check *check, struct readonly *state)
 {
     struct walk walk = { .readonly = state, .arg = check };

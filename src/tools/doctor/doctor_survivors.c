@@ -1,12 +1,12 @@
-/* doctor_survivors.c - explains a new cluster that has formed, or is forming, on the addresses of
- * an earlier cluster, and says which side has the data.
+/* doctor_survivors.c - diagnoses the case that a new cluster has formed, or is forming, on the
+ * addresses of an earlier cluster, and tells the operator which nodes have the data.
  *
- * For example, A, B and C of five members lose their disks, restart with their old flags, and form
- * an empty cluster.  D and E are the *survivors*: they have the data, but no majority.  The new
- * cluster is called the *rival*.
+ * For example, a cluster has the members A to E.  A, B and C lose their disks, restart with their
+ * old flags, and form a new, empty cluster, called the *rival*.  D and E are the *survivors*: they
+ * have the data, but no majority.
  *
- * The nodes of both sides list the survivors in /status (src/node/membership/survivors.h), so
- * doctor gives the same finding through any endpoint. */
+ * The nodes of both clusters list the survivors in /status (src/node/membership/survivors.h), so
+ * doctor reports the same finding whichever node it asks. */
 #include "doctor_survivors.h"
 
 #include "doctor_identity.h"
@@ -23,16 +23,19 @@
 
 enum { ADVICE_MAX = 4096 };
 
-/* Summarizes what is known after a new cluster (the "rival") has started at the addresses of some
- * members of an earlier cluster.  The "survivors" are the remaining members of the earlier
- * cluster. */
+/* What doctor knows about a split into two clusters: a new cluster has started at the addresses of
+ * some members of an older one.  The new cluster is called the rival.  The remaining members of the
+ * older cluster are called survivors. */
 struct situation {
     /* The survivor with the most data.  Witnesses store no data, so a witness is chosen only if all
      * survivors are witnesses. */
     const struct survivor *best;
-    const struct survivor *leading; /* A survivor whose cluster still has a leader, or NULL. */
+    /* A surviving member of the earlier cluster that reports that the earlier cluster still has a
+     * leader, or NULL. */
+    const struct survivor *leading;
     bool rival_has_leader;
-    char names[MEMBERS_MAX * (NODE_NAME_MAX + 2)]; /* The names of the survivors that have data. */
+    /* The names of the surviving members of the earlier cluster that have data. */
+    char names[MEMBERS_MAX * (NODE_NAME_MAX + 2)];
     const struct observed_node *rival; /* A responding node of the new cluster, or NULL. */
 };
 
@@ -116,8 +119,9 @@ static void add_move_aside(char *advice, const struct survivor *survivor)
     add_command(advice, server_remote_aside_command(survivor->data_dir));
 }
 
-/* Reports that a new, empty cluster runs at the addresses of an earlier cluster's members, and has
- * elected a leader.  The earlier cluster's remaining members still have the data, but no leader. */
+/* Reports that a new, empty cluster has formed at the addresses of an earlier cluster, and has
+ * elected a leader.  The remaining members of the earlier cluster (the "survivors") still have the
+ * data, but they have no leader. */
 static void report_displaced_data(struct report *report, const struct situation *situation)
 {
     const struct survivor *best = situation->best;
@@ -202,10 +206,12 @@ static bool sees_survivor_with_data(const struct observed_cluster *cluster)
     return false;
 }
 
-/* Looks for a witness that still has its old data directory after all other members were restored
- * from a backup.  A witness cannot detect this itself if it was stopped before it recorded the ids
- * of the members' data directories.  But doctor can: the witness has acknowledged log entries,
- * although all other members are freshly restored and have not formed a cluster yet. */
+/* Looks for a witness that still has its old data directory, although all other members were
+ * restored from a backup.
+ *
+ * The witness cannot notice the restore itself if it was stopped before it had recorded the ids of
+ * the members' data directories.  Doctor recognizes the case by a contradiction: the witness has
+ * already acknowledged log entries, but the restored members have not formed a cluster yet. */
 static bool find_unaware_witness(const struct observed_cluster *cluster, struct survivor *out)
 {
     *out = (struct survivor){ 0 };
@@ -250,9 +256,9 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
             report_displaced_data(report, &situation);
         return true;
     }
-    /* Neither the old nor the new cluster has a leader, which means that a restore was done on only
-     * some of the nodes.  If a node with the old data responds, doctor's ordinary checks of the
-     * members already explain the situation, so report nothing here. */
+    /* Neither the old nor the new cluster has a leader, which means that a backup was restored on
+     * only some of the nodes.  If doctor can reach a node that still has the old data, its ordinary
+     * checks of the members already explain the situation, so report nothing here. */
     if (sees_survivor_with_data(cluster))
         return false;
     for (uint32_t i = 0; i < cluster->n_survivors; i++)

@@ -7,10 +7,10 @@
 #include "doctor_report.h"
 #include "observed_cluster.h"
 
-/* Prints a finding if members of an earlier cluster (survivors) are still running, with advice on
- * how to keep their data.  Returns true if that finding explains why the members refuse each other.
- * The caller must then skip the checks of individual members, which would mix up the two
- * clusters. */
+/* Prints a finding if a new cluster has formed while members of an earlier cluster (survivors) are
+ * still running, with advice on how to keep the survivors' data.  Returns true if that finding
+ * explains why the nodes reject each other's messages.  The caller must then skip the checks of
+ * individual members, which would mix up the two clusters. */
 bool doctor_check_survivors(struct report *report, const struct observed_cluster *cluster);
 
 #endif

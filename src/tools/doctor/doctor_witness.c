@@ -1,7 +1,8 @@
 /* doctor_witness.c - checks a cluster that has a witness, a voter that stores no data.
  *
  * The checks report three situations:
- *   - A node is down and the witness acknowledges writes in its place, so they have fewer copies.
+ *   - A node is down, and the witness acknowledges writes in its place.  Those writes are
+ *     stored on fewer disks than usual.
  *   - The witness refuses to vote for a node that has missed those writes.
  *   - The witness adds no safety to the cluster. */
 #include "doctor_witness.h"
@@ -37,9 +38,9 @@ bool doctor_lacks_second_node(const struct observed_cluster *cluster)
 }
 
 /* Reports whether new writes are stored on the usual number of nodes, and lists the nodes that
- * could take over as leader.  If a network link is broken, the list is left out, because even a
- * healthy node may then be unable to take over.  A separate finding about the quorum covers that
- * case. */
+ * could take over as leader.  The list is left out if a network link is broken, because even a
+ * healthy node may then be unable to take over.  Doctor reports broken links separately, in its
+ * check of the quorum. */
 static void check_copies(struct report *report, const struct observed_cluster *cluster,
                          const struct observed_node *leader)
 {
@@ -57,9 +58,11 @@ static void check_copies(struct report *report, const struct observed_cluster *c
                 leader->fewer_copies_ms / 1000, able);
 }
 
-/* Writes the advice for a node that lacks some writes, and so does not get the witness's vote.
- * Several nodes may be in that position, such as both nodes of one site.  The advice for all of
- * them must name the same node to recover from, or the operator would create two clusters. */
+/* Writes the advice for a node that the witness refuses to vote for, because the node lacks some
+ * writes.  The advice names the node on which to run `holdfast recover` as a last resort.
+ *
+ * The witness may refuse several nodes, such as both nodes of one site.  The advice must name the
+ * same node for all of them, or the operator would recover two nodes and so create two clusters. */
 static void advise_on_refusal(const struct observed_cluster *cluster,
                               const struct observed_node *node, char *out, size_t size)
 {

@@ -7,15 +7,17 @@
 
 bool doctor_is_witness(const struct observed_member *member);
 
-/* Returns true if the voters are just one node with data and a witness. */
+/* Returns true if the cluster has only two voters: one node with data, and a witness (a voter
+ * without data). */
 bool doctor_lacks_second_node(const struct observed_cluster *cluster);
 
-/* If the cluster has no leader, reports each node that the witness refuses to vote for because the
- * node lacks writes.  Returns true if there is such a node. */
+/* If the cluster has no leader, reports each node whose log is so far behind that the witness (a
+ * voter without data) refuses to vote for it.  Returns true if any node was reported. */
 bool doctor_check_refusals(struct report *report, const struct observed_cluster *cluster);
 
-/* For a cluster with a witness (a voter without data), reports whether new writes are stored on the
- * usual number of nodes.  Also warns if the witness adds no safety. */
+/* Checks a cluster that has a witness (a voter without data).  Reports if new writes have fewer
+ * copies than usual, because the witness stands in for a node that is down.  Also warns if the
+ * witness adds no safety, because the number of voters with data is odd. */
 void doctor_check_witness(struct report *report, const struct observed_cluster *cluster);
 
 #endif

@@ -24,8 +24,8 @@
  * failed, such as "resolve", "connect" or "tls". */
 struct observed_link {
     char id[20], step[16], why[256], raft_addr[ADDRESS_MAX + 1];
-    /* True if the two can communicate anyway, because the member has opened a connection to the
-     * reporting node. */
+    /* True if the reporting node and the member can communicate anyway, because the member has
+     * opened a connection in the other direction. */
     bool calls_back;
 };
 
@@ -51,15 +51,18 @@ struct observed_space {
     char low[8];
 };
 
-/* Describes one protection (TLS or authentication) and the requests that do not use it yet.  While
- * an operator is introducing a protection, the server's --optional flag lets clients connect
- * without it. */
+/* Counts the requests that a node has served without TLS, or without authentication.  A node
+ * started with --optional allows those requests, so that an operator can introduce TLS or
+ * authentication without locking out clients. */
 struct observed_optional {
     bool is_optional;
-    /* `requests` counts the unprotected requests since the node started.  `open` counts those still
-     * in progress.  `quiet_ms` is how long no unprotected request has been in progress. */
+    /* These fields describe the requests that lack the protection (TLS or authentication).
+     * `requests` counts them since the node started, and `open` counts those still in progress.
+     * `quiet_ms` is the time since one was last in progress. */
     uint64_t requests, open, quiet_ms;
-    char last_from[64]; /* The client address of the latest unprotected request. */
+    /* The client address of the latest request that lacked this protection (TLS or
+     * authentication). */
+    char last_from[64];
 };
 
 /* Holds the /status response of the node at `url`. */
@@ -73,15 +76,16 @@ struct observed_node {
     /* If the node has found a newer copy of its cluster, made by a recover or a restore, this is
      * the Raft address at which that copy runs.  Otherwise it is "". */
     char newer_cluster_at[ADDRESS_MAX + 1];
-    /* The Raft address of a node that belongs to another cluster, or "".  That other cluster counts
-     * the observed node as one of its members. */
+    /* If a node of a different cluster counts the observed node as a member of that cluster, this
+     * is the Raft address of that other node.  Otherwise it is "". */
     char other_cluster_at[ADDRESS_MAX + 1];
     /* True if the node has stopped voting and serving because of the cluster at
      * `newer_cluster_at`. */
     bool is_fenced;
-    /* A new cluster may have started at the addresses of an earlier cluster's voters.  The
-     * remaining members of the earlier cluster are then called survivors.  `knows_survivors` is
-     * true if the node lists any survivors, and `is_survivor` if the node itself is a survivor. */
+    /* A new cluster may have formed at the addresses of an earlier cluster's voters.  The remaining
+     * members of the earlier cluster are then called survivors.  `knows_survivors` is true if the
+     * observed node's status lists any survivors.  `is_survivor` is true if the observed node is
+     * one of them. */
     bool knows_survivors, is_survivor;
 
     struct raft_position last; /* The term and index of the node's last log entry, or zeros. */
@@ -89,20 +93,22 @@ struct observed_node {
     uint64_t term, applied, keys;
     /* The average duration of a write to the node's log, or 0 or UINT64_MAX if that is unknown. */
     uint64_t log_write_us;
-    /* The node's own measurements: its round-trip time to a majority of the members, and how far
-     * its clock is ahead of a majority's. */
+    /* As measured by the node itself: the round-trip time within which it reaches a majority of the
+     * members, and how far its clock is ahead of that majority's clocks. */
     double round_trip_us, clock_ahead_ms;
     uint32_t n_unreachable;
     struct observed_link unreachable[MEMBERS_MAX];
     uint32_t n_narrow;
     struct narrow_link narrow[MEMBERS_MAX];
-    /* For each overload limit, how often it has refused a client since the node started.  The count
-     * is 0 if the limit has refused nobody in the last ten minutes. */
+    /* For each limit that protects against overload, how often that limit has refused a client
+     * since the node started.  A node reports only limits that it has reached in the last ten
+     * minutes, so the other counts are 0. */
     uint64_t turned_away[OVERLOADS];
     /* The size of the node's files, and the part of that size that consists of free pages. */
     uint64_t file_bytes, unused_bytes;
     uint64_t time_ms; /* The node's wall clock when it responded. */
-    /* The time of the cluster's last verified backup, or 0 or UINT64_MAX if none is known. */
+    /* The time of the cluster's last verified backup.  Both 0 and UINT64_MAX mean that no such
+     * backup is known. */
     uint64_t last_backup_ms;
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
@@ -121,8 +127,9 @@ struct observed_node {
     uint64_t fewer_copies_ms;
     /* The names of the current leader and of the members that could take over now. */
     char can_lead[256];
-    /* If the witness refuses to vote for this node because the node lacks writes, this names the
-     * unavailable members that may have them. */
+    /* If the witness (a voter without a log) refuses to vote for the observed node because that
+     * node's log lacks writes, these are the names of the unavailable members that may have those
+     * writes. */
     char waits_for[128];
 
     /* `fetching` is true while the node fetches a snapshot, and `receiving` while a large message
@@ -149,7 +156,8 @@ static inline const char *node_label(const struct observed_node *node)
     return node->name[0] != '\0' ? node->name : node->url;
 }
 
-/* Holds one member from /cluster/info.  Only the leader knows its health and its progress. */
+/* One member of the cluster, as /cluster/info describes it.  The member's health and replication
+ * progress are known only if the leader has reported them. */
 struct observed_member {
     char id[20], name[NODE_NAME_MAX + 1], role[16], http_addr[ADDRESS_MAX + 1],
         raft_addr[ADDRESS_MAX + 1];
@@ -157,8 +165,8 @@ struct observed_member {
     /* The member's Raft match index, and the number of entries by which it is behind the leader.
      * Both are UINT64_MAX if they are unknown. */
     uint64_t match, lag;
-    /* The highest cluster version that the member's program supports, or 0 or UINT64_MAX if that is
-     * unknown. */
+    /* The highest cluster version (the cluster-wide feature level) that the member's Holdfast
+     * binary supports.  Both 0 and UINT64_MAX mean unknown. */
     uint64_t supported;
     /* True if the member lags behind the leader, and its `match` did not advance between two of
      * doctor's queries. */
@@ -180,15 +188,17 @@ struct observed_cluster {
     uint32_t n_nodes, n_members;
     struct observed_node nodes[HOLDFAST_NODES_MAX];
     struct observed_member members[MEMBERS_MAX];
-    /* A new cluster may have formed at the addresses of an earlier cluster's voters.  The survivors
-     * are the earlier cluster's remaining members.  This list merges what all nodes report about
-     * them. */
+    /* The survivors that any of the queried nodes has reported.  If a new cluster has formed at the
+     * addresses of an earlier cluster's voters, the remaining members of the earlier cluster are
+     * called survivors. */
     uint32_t n_survivors;
     struct survivor survivors[MEMBERS_MAX];
     /* True if the list of members includes information from the leader.  Otherwise the next three
      * fields are invalid, and so are each member's health and lag. */
     bool from_leader;
-    uint64_t may_fail;       /* The cluster keeps serving if any `may_fail` more voters fail. */
+    /* The number of further voters that may fail without stopping the cluster, whichever voters
+     * they are. */
+    uint64_t may_fail;
     char must_not_fail[256]; /* Names each member whose failure alone may stop the cluster. */
     char weaknesses[512];    /* Describes each unhealthy voter and each broken link. */
     uint64_t version;        /* The cluster version, or 0 if no node has listed the members. */

@@ -76,7 +76,8 @@ static void normalize(struct account_role *role)
     granted->n_perm = 0;
     for (size_t i = 0; i < n; i++) {
         Etcd__Permission *permission = granted->perm[i];
-        /* An empty start means the smallest key, "\0", which the API accepts. */
+        /* A range with an empty start key begins at the smallest key.  Write that key as "\0",
+         * which etcd's API accepts. */
         if (permission->key.len == 0 && permission->range_end.len > 0)
             permission->key = (ProtobufCBinaryData){ 1, memory_new(1) };
         bool counts = has_effect(permission) && !auth_name_is_root(slice_text(role->name));

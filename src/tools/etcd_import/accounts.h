@@ -30,8 +30,9 @@ const struct account_user *accounts_find_user(const struct accounts *accounts, c
 /* Returns true if all users and roles are within Holdfast's limits.  Prints each user or role that
  * exceeds a limit. */
 bool accounts_fit(const struct accounts *accounts);
-/* Checks the users and roles that are in both `source` and `existing`.  Prints each one that has
- * rights in `existing` which it lacks in `source`, and returns false if there is any. */
+/* Compares the users and roles that are in both `source`, the accounts to be copied, and
+ * `existing`, the accounts already at the destination.  Prints each one that has a right in
+ * `existing` but not in `source`.  Returns false if it printed any. */
 bool accounts_agree(const struct accounts *source, const struct accounts *existing);
 
 /* Adds the users and roles of `source` to the server `to`.  It never deletes anything, and is safe

@@ -1,9 +1,11 @@
 /* etcd_channel.h - a blocking gRPC client.  A channel is one connection, which runs one call at a
  * time.  A function that returns false describes the failure in *error.
  *
- * etcd's JSON gateway would be simpler to use than gRPC, but it may be switched off, and it does
- * not accept client certificates as identities.  A channel reads only when the caller asks for a
- * message, so TCP holds back a server that sends faster. */
+ * A channel reads from its socket only when the caller asks for a message.  So TCP flow control
+ * slows down a server that sends faster than the caller reads.
+ *
+ * etcd's JSON gateway would be simpler to use than gRPC.  But the gateway may be switched off, and
+ * it cannot authenticate a client by its certificate. */
 #ifndef TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 #define TOOLS_ETCD_IMPORT_ETCD_CHANNEL_H
 

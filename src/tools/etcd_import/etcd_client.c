@@ -239,8 +239,9 @@ static void try_login(struct etcd *etcd, char *name)
                        MESSAGE_MAX));
 }
 
-/* Tries a login at `url` on a new connection, without our token, and with the client certificate
- * `cert` unless that is NULL.  The outcome is left in etcd->error. */
+/* Tries to log in to the etcd server at `url`, on a new connection and without the importer's
+ * token.  Presents the client certificate `cert`, unless that is NULL.  The outcome is left in
+ * etcd->error. */
 static void probe_anonymously(struct etcd *etcd, const char *url, const char *cert)
 {
     struct etcd anonymous = {

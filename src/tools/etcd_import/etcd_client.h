@@ -35,7 +35,8 @@ bool etcd_open(struct etcd *etcd, const char *endpoint);
  * the auth token goes only to a node that the library trusts. */
 bool etcd_open_node(struct etcd *cluster);
 void etcd_close(struct etcd *etcd);
-/* Returns "etcd" or "the cluster", for messages. */
+/* Returns the name of the server for use in messages: "etcd" for a real etcd, or "the cluster" for
+ * Holdfast. */
 const char *etcd_label(const struct etcd *etcd);
 void etcd_free(void *response); /* Does nothing if `response` is NULL. */
 
@@ -43,7 +44,8 @@ void etcd_free(void *response); /* Does nothing if `response` is NULL. */
  * needed, so the request must be safe to repeat. */
 void *etcd_call(struct etcd *etcd, const char *method, const void *request,
                 const ProtobufCMessageDescriptor *response_type);
-/* Gets the server's current revision with a linearizable read, and sets etcd->cluster. */
+/* Gets the server's current revision with a linearizable read.  Also stores the id of the server's
+ * cluster in etcd->cluster. */
 bool etcd_revision(struct etcd *etcd, uint64_t *out);
 /* Returns true if the last call failed because its revision has been compacted. */
 bool etcd_is_compacted(const struct etcd *etcd);

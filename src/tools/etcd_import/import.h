@@ -13,8 +13,9 @@ enum {
      * or some data does not fit. */
     IMPORT_REFUSED = 1,
     IMPORT_INCOMPLETE = COMMAND_UNKNOWN,
-    /* Another run of etcd-import has taken over the import.  The negative values are internal: a
-     * caller handles them, and they never become an exit status. */
+    /* The negative values are internal: a caller handles them, and they never become an exit
+     * status.  IMPORT_TAKEN_OVER means that another run of etcd-import has taken over the
+     * import. */
     IMPORT_TAKEN_OVER = -2,
     IMPORT_HISTORY_LOST = -3, /* etcd has compacted changes that were not copied yet. */
 };

@@ -1,12 +1,13 @@
-/* import_access.c - makes sure that no client gains access to data when the data is copied between
- * etcd and Holdfast.
+/* import_access.c - makes sure that copying data between etcd and Holdfast gives no client access
+ * that it did not have before.
  *
  * If the source requires authentication or client certificates, the destination must require them
- * before it receives the first key.  Otherwise anyone could download a backup, which is possible
- * even during an import.
+ * before it receives the first key.  Otherwise anyone could get the keys by downloading a backup
+ * from the destination, because backups work even during an import.
  *
- * Users and roles are copied only at the cut-over, the last step of the import.  etcd cannot watch
- * them for changes, so an earlier copy could keep rights that have since been revoked. */
+ * Users and roles are copied only in the last step of the import (the cut-over).  etcd offers no
+ * way to watch them for changes, so an earlier copy could keep rights that have since been
+ * revoked. */
 #include "import_access.h"
 
 #include "import.h"
@@ -89,9 +90,10 @@ static int check_member(const struct move *move, struct protection wanted, const
     return IMPORT_REFUSED;
 }
 
-/* Checks that the destination's remaining members are protected as well as the source is
- * (`wanted`).  Each member may have been started with different flags.  If a member does not
- * respond, this function only prints a warning, so that a dead member cannot prevent the copy. */
+/* Checks that the destination cluster's members refuse unknown clients as strictly as the source
+ * cluster does (`wanted`).  Each member may have been started with different flags.  The member at
+ * `move->to->url` was already checked, and is skipped.  If a member does not respond, this function
+ * only prints a warning, so that a dead member cannot prevent the copy. */
 static int check_other_members(const struct move *move, struct protection wanted)
 {
     struct protection found;
@@ -124,8 +126,8 @@ static int check_protection(struct move *move)
     status = import_read_protection(move->to, &found);
     if (status == COMMAND_OK)
         status = check_member(move, wanted, move->to->url, found);
-    /* This function can run repeatedly.  Check the other members only the first time, because each
-     * member that is down costs a timeout. */
+    /* This function can run repeatedly.  Check the destination cluster's other members only the
+     * first time, because each member that is down costs a timeout. */
     if (status != COMMAND_OK || move->has_checked_members)
         return status;
     move->has_checked_members = true;

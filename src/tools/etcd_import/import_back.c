@@ -1,10 +1,10 @@
 /* import_back.c - `holdfast etcd-import --back` copies a Holdfast cluster's keys, leases, users and
  * roles into an empty etcd.
  *
- * etcd does not let a client choose revisions, so the copied keys get new revisions.  Before the
- * copy begins, etcd's revision must be at least as high as the Holdfast cluster's.  A client that
- * remembers a Holdfast revision then sees every key as modified, instead of ignoring some keys as
- * old. */
+ * etcd does not let a client choose revisions, so the copied keys get new revisions.  If those were
+ * lower than a revision that a client remembers from Holdfast, the client would ignore the keys as
+ * old.  So before the copy begins, etcd's revision must be at least as high as the Holdfast
+ * cluster's.  Clients then see every key as modified. */
 #include "import_back.h"
 
 #include "etcd_client.h"
@@ -22,9 +22,9 @@
 /* One transaction must stay within etcd's default --max-txn-ops and --max-request-bytes. */
 enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 };
 
-/* If etcd's revision is too low, we tell the user to raise it to the Holdfast cluster's revision
- * plus this margin.  etcd then stays ahead even if the cluster accepts more writes before the user
- * tries again. */
+/* Used when data is copied back from a Holdfast cluster to etcd.  If etcd's revision is too low, we
+ * tell the user to raise it to the Holdfast cluster's revision plus this margin.  The margin keeps
+ * etcd ahead even if Holdfast accepts more writes before the user tries again. */
 enum { REVISION_MARGIN = 1000 * 1000 };
 
 struct way_back {
@@ -52,9 +52,9 @@ static int grant(struct way_back *back, uint64_t id, bool *exists)
     return is_granted ? COMMAND_OK : import_fail_etcd(back->etcd);
 }
 
-/* Writes `n` keys to etcd in one transaction, but skips the keys whose lease has expired.  A
- * lease's time to live starts to run when it is granted, so each lease is granted in etcd only just
- * before its keys are written. */
+/* Writes `n` keys to etcd in one transaction, but skips the keys whose lease has expired.  Each
+ * lease is granted in etcd only just before its keys are written, because its time to live starts
+ * to run at the grant. */
 static int put_group(struct way_back *back, Etcd__KeyValue *const *kvs, size_t n)
 {
     Etcd__PutRequest puts[TXN_OPS];

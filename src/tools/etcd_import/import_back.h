@@ -5,8 +5,8 @@
 
 #include "import_access.h"
 
-/* Copies the keys, leases, users and roles of the cluster move->from into the empty etcd move->to.
- * It prints its own errors, and returns the exit status. */
+/* Copies the keys, leases, users and roles from the Holdfast cluster `move->from` into `move->to`,
+ * an empty etcd cluster.  Prints any errors, and returns the exit status. */
 int import_back(struct move *move);
 
 #endif

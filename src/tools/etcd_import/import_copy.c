@@ -2,19 +2,20 @@
  * stopped, the import cuts over: it verifies the copy, adds leases and users, and opens the
  * Holdfast cluster to clients.
  *
- * A watch on all keys starts before the first page of keys is read.  Each page is read at etcd's
- * latest revision, so a compaction in etcd cannot make the read fail.  Between pages, the import
- * stores the changes that the watch has delivered.  Storing a change twice does no harm.  So the
- * copy is exact as soon as the watch has reached the revision of the last page.
+ * The import first starts a watch on all keys, and then reads the keys page by page.  Each page is
+ * read at etcd's latest revision, so a compaction in etcd cannot make the read fail.  The pages
+ * thus come from different revisions.  To make up for that, the import also stores the watch's
+ * changes between pages.  Storing a change twice does no harm.  The copy is exact once the watch
+ * has reached the revision of the last page (107 in the example below).
  *
- * Up to that revision, changes are *loaded* (IMPORT_LOAD): they come in any order, and leave no
- * history.  Later revisions are *appended* (IMPORT_APPEND): each comes whole and in order, and is
- * kept in the history.
+ * Up to that revision, data is stored with IMPORT_LOAD, which accepts changes in any order and
+ * keeps no history.  Later revisions are stored with IMPORT_APPEND, which takes whole revisions in
+ * order and keeps them in the history.
  *
- *     etcd      ... 100 ..... 103 .... 107   108   109
- *     pages         first     second   last
- *     watch             101 ........... 107  108   109
- *     steps         LOAD ...................  APPEND ... */
+ *   etcd revision ... 100 ..... 103 .... 107   108   109
+ *   page read         first     second   last
+ *   watch                 101 ........... 107  108   109
+ *   stored with       LOAD ...................  APPEND ... */
 #include "import_copy.h"
 #include "etcd_client.h"
 #include "import.h"
@@ -40,8 +41,8 @@ enum {
     /* The import finishes only after no key has been put in etcd for at least this long. */
     QUIET_MIN_MS = 1000,
     QUIET_POLL_US = 25 * 1000,
-    /* If etcd compacts revisions that the copy still needs, the copy starts over.  Without
-     * --follow, it does so at most this many times. */
+    /* If etcd compacts revisions that the import has not copied yet, the import starts over.
+     * Without --follow, it does so at most this many times. */
     RESTARTS_MAX = 3,
 };
 
@@ -60,12 +61,14 @@ struct copy {
      * changes with IMPORT_APPEND. */
     uint64_t exact_at;
     uint64_t latest; /* The highest revision of any change that was queued for IMPORT_LOAD. */
-    /* Collects the changes or leases for the next request to the cluster. */
+    /* Collects the changes or leases for the next request to the Holdfast cluster. */
     struct batch batch;
     /* Collects the changes of revision `position + 1` until the watch has delivered them all,
      * because IMPORT_APPEND accepts only whole revisions. */
     struct batch partial;
-    bool in_revision; /* True if the watch has delivered some changes of revision `position + 1`. */
+    /* True if the watch on etcd has delivered some, but perhaps not all, changes of revision
+     * `position + 1`. */
+    bool in_revision;
     /* The number of puts that the watch has delivered.  It shows whether clients still write to
      * etcd. */
     uint64_t puts;
@@ -113,8 +116,9 @@ static void take_partial(struct copy *copy)
 
 /* ---- Following etcd's changes through the watch */
 
-/* Completes revision `copy->position + 1`, and advances `position` to it.  Call this when the watch
- * has delivered all changes of that revision. */
+/* Call this when the watch on etcd has delivered all changes of the revision `copy->position + 1`.
+ * Adds any changes that were collected for that revision to the batch that goes to the cluster, and
+ * advances `copy->position`. */
 static int end_revision(struct copy *copy)
 {
     int status = COMMAND_OK;
@@ -128,9 +132,11 @@ static int end_revision(struct copy *copy)
     return status;
 }
 
-/* Queues one change that the watch on etcd has delivered.  IMPORT_APPEND needs all changes of a
- * revision in one request.  If a revision is too large for one request, it is sent with IMPORT_LOAD
- * instead.  The drawback is that the cluster then drops its history before that revision. */
+/* Queues one change from the watch on etcd, to be sent to the Holdfast cluster.
+ *
+ * Changes normally go into an IMPORT_APPEND request, which must hold all changes of a revision.  A
+ * revision that is too large for one request is sent in several IMPORT_LOAD requests instead.  The
+ * drawback is that Holdfast then drops its history before that revision. */
 static int add_change(struct copy *copy, const struct kv_item *change)
 {
     size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
@@ -205,9 +211,10 @@ static int read_changes(struct copy *copy, uint64_t revision)
     return status;
 }
 
-/* Copies all changes up to etcd's current revision.  Afterwards the Holdfast cluster has the same
- * keys as etcd had at copy->position.  A request goes to Holdfast even if nothing has changed,
- * because the response shows whether another etcd-import process has taken over. */
+/* Copies all changes up to etcd's current revision.  Afterwards the Holdfast cluster has the keys
+ * that etcd had at the revision `copy->position`.  A request goes to Holdfast even if nothing has
+ * changed, because the response shows whether another etcd-import process has taken over the
+ * import. */
 static int catch_up(struct copy *copy)
 {
     uint64_t revision;
@@ -301,7 +308,8 @@ static int copy_leases(struct copy *copy, const struct lease_ids *ids, uint64_t 
 }
 
 /* Verifies the copy.  Reads all of etcd's keys again, at the revision that the copy has reached,
- * and compares their digest with the Holdfast cluster's digest. */
+ * and computes their digest (a checksum).  Then compares it with the digest of the keys in the
+ * Holdfast cluster. */
 static int compare(struct copy *copy, struct survey *survey)
 {
     survey->scan.revision = copy->position;

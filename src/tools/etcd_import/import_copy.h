@@ -5,9 +5,12 @@
 #include "import_access.h"
 #include "import_target.h"
 
-/* Copies all keys, or resumes an earlier copy, and returns the exit status.  If `follows` is false,
- * it then adds leases and users, and opens the cluster to clients.  If `follows` is true, it keeps
- * copying etcd's changes, and returns only after a failure or with IMPORT_TAKEN_OVER. */
+/* Copies all keys from etcd, or resumes an earlier copy, and returns the exit status.
+ *
+ * If `follows` is false, the function then adds etcd's leases and users, and opens the Holdfast
+ * cluster to clients.  If `follows` is true, it keeps copying etcd's changes.  It then returns only
+ * after a failure, or with IMPORT_TAKEN_OVER if another run of the tool has taken over the
+ * import. */
 int import_run(struct move *move, struct target *target, bool follows);
 
 #endif

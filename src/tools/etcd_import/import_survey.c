@@ -1,6 +1,6 @@
-/* import_survey.c - reads all keys of etcd without copying them, to compute their digest and to
- * report those that exceed Holdfast's limits.  It also prints the progress and error messages that
- * all modes of etcd-import share. */
+/* import_survey.c - reads all of etcd's keys without copying them.  It computes a checksum over the
+ * keys, and reports those that exceed Holdfast's limits.  This file also prints the progress and
+ * error messages that all modes of etcd-import share. */
 #include "import_survey.h"
 
 #include "import.h"
@@ -78,9 +78,9 @@ int import_refuse_data(void)
     return command_fail(IMPORT_REFUSED, "change or delete that in etcd first");
 }
 
-/* This function collects the lease of each key in addition to asking the server for its list of
- * leases.  The list alone is not enough if the source is a Holdfast cluster, because it omits the
- * implicit leases of keys that have their own time to live. */
+/* This function asks the source server for its list of leases, and also collects the lease of each
+ * key.  The server's list is not enough if the source is a Holdfast cluster.  Holdfast creates an
+ * implicit lease for a key with its own time to live, and omits those leases from the list. */
 bool import_survey(struct etcd *etcd, struct survey *out)
 {
     while (!out->scan.ended) {

@@ -1,5 +1,6 @@
-/* import_survey.h - reads all keys of etcd without copying them, and checks data against Holdfast's
- * limits.  It also prints the messages that all modes of etcd-import share. */
+/* import_survey.h - reads all of etcd's keys without copying them, and checks that the keys and
+ * values are within Holdfast's limits.  It also prints the messages that all modes of etcd-import
+ * share. */
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_SURVEY_H
 #define TOOLS_ETCD_IMPORT_IMPORT_SURVEY_H
 
@@ -12,12 +13,12 @@ struct survey {
     void (*visit)(const struct kv_item *item); /* If not NULL, this is called for each key. */
     struct etcd_scan scan;
     struct lease_ids leases; /* Collects the ids of all leases.  The caller frees leases.at. */
-    uint64_t digest;         /* The sum of import_digest over all keys. */
+    uint64_t digest;         /* A checksum of all keys: the sum of import_digest for each key. */
     bool exceeds_limit;      /* True if a key or a value is too large for Holdfast. */
 };
-/* Reads all keys and the list of leases into *out, and prints each key that is too large.  The
- * caller zeroes *out, and may set `visit` and scan.revision.  Returns false if a call to etcd has
- * failed. */
+/* Reads all keys and the list of leases from etcd, and summarizes them in *out.  Prints each key
+ * that is too large for Holdfast.  The caller first zeroes *out, and may then set `out->visit` and
+ * `out->scan.revision`.  Returns false if a call to etcd has failed. */
 bool import_survey(struct etcd *etcd, struct survey *out);
 
 /* Returns true if `n` is at most `max`.  Otherwise it prints a line such as `the key "a" has 9000

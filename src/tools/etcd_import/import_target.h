@@ -13,15 +13,15 @@
 struct target {
     struct holdfast *db;
     uint32_t timeout_ms;
-    /* The random id of the import.  It is nonzero only while the import is in progress, and the
-     * cluster may be refusing clients during that time. */
+    /* The random id of this run of the import, or 0 if no import is in progress.  While the id is
+     * nonzero, the Holdfast cluster may be refusing its clients. */
     uint64_t session;
     /* The remaining fields come from the cluster's response to the most recent step of the
      * import. */
     uint64_t revision, digest;
     uint64_t n_keys_and_leases;
-    /* True if the cluster's keys equal etcd's at `revision`, so that a copy can resume from
-     * there. */
+    /* True if the Holdfast cluster has exactly the keys that etcd had at `revision`.  An
+     * interrupted import can then resume from that revision. */
     bool is_exact;
 };
 
@@ -29,9 +29,8 @@ struct target {
  * `revision`.  If an earlier import is unfinished, this one takes it over.  Pass 0 for `revision`
  * to only take over an unfinished import, and never start a new one. */
 int target_begin(struct target *target, uint64_t source, uint64_t revision);
-/* Begins an import from the etcd cluster with the id `source`, whose current revision is
- * `revision`.  If an earlier import is unfinished, this run takes it over.  If `revision` is 0, the
- * function only takes over, and never begins a new import. */
+/* Sends one step of the import that target_begin has started, and stores the cluster's response in
+ * `target`.  enum import_action says what `revision` and `items` mean for each action. */
 int target_step(struct target *target, enum import_action action, uint64_t revision,
                 struct slice items);
 /* Deletes all keys and leases that the cluster has imported so far. */

@@ -31,8 +31,9 @@ struct keys_walk {
      * has no more keys. */
     struct blob *after;
     uint64_t lease; /* The id of the lease that was printed last. */
-    /* For the history, `at` is the next change to print.  `end` is where the history ended when the
-     * command began, so that the command finishes even if the node keeps writing. */
+    /* When the history of keys is printed, `at` is the next change to print.  `end` is where the
+     * history ended when the command began.  Printing stops there, so that the command finishes
+     * even if the node keeps writing. */
     struct kv_position at, end;
 };
 

@@ -1,13 +1,17 @@
-/* command_lease.c - encodes and decodes the commands about leases.
+/* command_lease.c - encodes and decodes the log commands that manage leases.
  *
- * Each consists of a type byte, a flag byte, six zero bytes and some 64-bit numbers:
+ * Each command consists of a type byte, a flag byte, six zero bytes and some 64-bit numbers.
+ * command_lease.h explains the commands and their fields.
  *
- *     type                 flag       numbers
- *     COMMAND_SET_LEASE    single     id, ttl_ms, owner, granted
- *     COMMAND_END_LEASE    if_unused  id, granted (0 matches any grant)
- *     COMMAND_KEEP_LEASE   readonly   id
- *     COMMAND_RENEW_LEASE  0          id
- *     COMMAND_LEASE_TIME   0          elapsed_ms, granted_up_to */
+ *       type                 flag       numbers
+ *       COMMAND_SET_LEASE    single     id, ttl_ms, owner, granted
+ *       COMMAND_END_LEASE    if_unused  id, granted
+ *       COMMAND_KEEP_LEASE   readonly   id
+ *       COMMAND_RENEW_LEASE  0          id
+ *       COMMAND_LEASE_TIME   0          elapsed_ms, granted_up_to
+ *
+ * `granted` is the log index at which the lease was granted.  COMMAND_END_LEASE ends the lease only
+ * if that index matches, or if the command has 0 there. */
 #include <holdfast/command_lease.h>
 
 #include "../cursor.h"
@@ -20,8 +24,8 @@
 
 enum { HEADER_SIZE = 8, ANY_GRANT = 0 };
 
-/* Encodes a lease command.  numbers[0] is a lease id or an elapsed time.  Neither may be 0, so the
- * function returns NULL in that case. */
+/* Encodes a lease command.  Depending on `type`, numbers[0] is a lease id or an elapsed time.
+ * Returns NULL if numbers[0] is 0, which is invalid for both. */
 static struct blob *encode(enum command_type type, bool flag, const uint64_t *numbers, size_t n)
 {
     if (numbers[0] == 0)

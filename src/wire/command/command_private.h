@@ -1,6 +1,7 @@
-/* command_private.h - what the files that encode and decode commands need from each other.
- * command_decode splits off the header, calls the decoder for the body's type, and then looks up
- * the cluster version that the command needs. */
+/* command_private.h - the declarations shared by the files that encode and decode commands.
+ *
+ * command_decode splits off the command's header, and calls the decoder for the command's type.  It
+ * then looks up the lowest cluster version that supports the command. */
 #ifndef WIRE_COMMAND_PRIVATE_H
 #define WIRE_COMMAND_PRIVATE_H
 
@@ -39,18 +40,20 @@ enum field {
     FIELD_END = 1 << 5,
     FIELD_SKIP = 1 << 6,
     FIELD_OPTIONS = 1 << 7,
-    /* These bits are encoded in the high byte of the operation's 16-bit options field.  The low
-     * byte describes a guard (a condition): what it compares, and with which relation. */
+    /* The following bits, up to FIELD_MAX, are encoded in the high byte of the operation's 16-bit
+     * options field.  The low byte of that field is used by conditions: it says what a condition
+     * compares, and with which relation. */
     FIELD_KEEP_VALUE = 1 << 8,
     FIELD_KEEP_LEASE = 1 << 9,
     FIELD_DEFERRABLE = 1 << 10,
     FIELD_HOLDS_IF_EMPTY = 1 << 11,
     FIELD_DRY_RUN = 1 << 12,
-    /* If FIELD_MIN or FIELD_MAX is set, the bound `min` or `max` follows the options field. */
+    /* If FIELD_MIN or FIELD_MAX is set, the operation's `min` or `max` is encoded after its 16-bit
+     * options field. */
     FIELD_MIN = 1 << 13,
     FIELD_MAX = 1 << 14,
-    /* These bits are not encoded themselves.  They are used only to check which fields an operation
-     * may have. */
+    /* The bits from FIELD_KEY to FIELD_COMPARISON never appear in an encoded command.  They are
+     * used only to check which fields an operation may have. */
     FIELD_KEY = 1 << 16,
     FIELD_VALUE = 1 << 17,
     FIELD_SCOPE = 1 << 18,

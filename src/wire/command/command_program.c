@@ -1,11 +1,11 @@
 /* command_program.c - encodes, decodes and validates programs.  A program is a transaction in the
- * form of a flat list of operations, in which an operation may skip some of the following ones.  A
- * flat list can express nested transactions of any shape, and neither decoding nor applying it
- * needs recursion.
+ * form of a flat list of operations, in which an operation may skip some of the following ones.
+ * The skips can express nested transactions of any shape, so neither decoding nor applying a
+ * program needs recursion.
  *
  * An encoded operation has a mask of its nonzero fields, and stores only those fields.  So each
- * program has exactly one encoding.  The mask also lets a single comparison reject all fields that
- * the operation's type does not use. */
+ * program has exactly one encoding.  With the mask, one comparison also detects an operation that
+ * sets a field that its type does not use. */
 #include <holdfast/command_program.h>
 
 #include "../cursor.h"
@@ -20,9 +20,9 @@
 
 enum { HEADER_SIZE = 4, OP_HEADER_SIZE = 8 };
 
-/* An encoded operation begins with a byte that holds its type, scope and condition.  Its 16-bit
- * options field holds the bits of FIELDS_IN_OPTIONS, and a guard's `aspect` (what it compares) and
- * `relation` (the comparison operator). */
+/* An encoded operation begins with a byte that holds its type, scope and condition.  The operation
+ * also has a 16-bit options field.  That field holds the flags in FIELDS_IN_OPTIONS and, for a
+ * guard, the `aspect` (what is compared) and the `relation` (the comparison operator). */
 enum {
     TYPE_MASK = 0x0f,
     SCOPE_SHIFT = 4,

@@ -14,11 +14,11 @@
 #define BIT(number) (UINT64_C(1) << (number))
 
 enum {
-    /* An extra bit in `fields` of struct version, next to the bits of enum field.  It is set if the
-     * version introduces the operation type itself. */
+    /* An upper bound for the values of enum kv_op_type, used as an array size. */
     OP_TYPES = 16,
-    /* A flag for `fields` in struct version, used alongside the bits of enum field.  It means that
-     * the version introduces the operation type itself. */
+    /* A flag in the `fields` array of struct version.  It means that the cluster version introduces
+     * a whole new operation type.  The other bits (enum field) each stand for one field of the
+     * operation. */
     OPERATION = 1 << 30
 };
 
@@ -26,11 +26,11 @@ enum {
 struct version {
     /* A bit mask of the commands that this version adds: BIT(type) for each enum command_type. */
     uint64_t commands;
-    /* Indexed by enum kv_op_type.  Each element has the bits of enum field that this version adds
-     * to the operation type.  The bit OPERATION is set if the type itself is new. */
+    /* Element t is a bit mask of the fields (enum field) that this version adds to the operation
+     * type t (enum kv_op_type).  The bit OPERATION is set if the type itself is new. */
     unsigned fields[OP_TYPES];
-    /* BIT(aspect) is set for each new enum kv_aspect (a property of a key that a transaction's
-     * condition can test). */
+    /* A bit mask of the key properties that this version newly lets a transaction's condition test:
+     * BIT(aspect) for each enum kv_aspect. */
     uint64_t aspects;
     struct version_rules rules;
 };

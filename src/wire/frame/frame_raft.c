@@ -256,8 +256,8 @@ static bool msg_valid(const struct raft_msg *msg)
         return !msg->append_reply.ok ||
                (msg->append_reply.conflict == 0 && msg->append_reply.conflict_term == 0);
     case RAFT_HEARTBEAT:
-        /* position_valid is too strict here.  The leader sends `commit_term` 0 if it no longer
-         * knows the term of the entry at `commit`. */
+        /* position_valid cannot be used here, because it rejects term 0 with an index above 0.  The
+         * leader sends exactly that if it no longer knows the term of the entry at `commit`. */
         return msg->heartbeat.commit_term <= msg->term &&
                (msg->heartbeat.commit > 0 || msg->heartbeat.commit_term == 0);
     case RAFT_SNAPSHOT:

@@ -2,12 +2,13 @@
  * token.
  *
  * A login reads the user from the node (find_user), hashes the password on a separate thread
- * (check_password), and has the node verify the resulting token (verify_token).  Nothing is written
- * to the log.  The token is derived from the password (password_check in admission.h), so every
- * node can verify it against the stored user.
+ * (check_password), and has the node verify the resulting token (verify_token).
  *
- * A client may also give an existing Holdfast token of that user, or a root token, as its password.
- * The login then returns that token unchanged. */
+ * Nothing is written to the Raft log.  The token is derived from the password (password_check in
+ * admission.h), so every node can verify it against the stored user.
+ *
+ * In place of a password, a client may also send an existing Holdfast token of that user, or a root
+ * token.  The login then returns that token unchanged. */
 #include "../../call.h"
 #include "../../client_budgets.h"
 #include "../../http_worker.h"
@@ -35,7 +36,8 @@
 
 #define FAILED ETCD_ERROR(INVALID_ARGUMENT, "authentication failed, invalid user ID or password")
 
-/* This is enough for the longest valid name and password, so a larger request cannot succeed. */
+/* The size limit for a login request.  It is enough for the longest valid name and password, so a
+ * larger request could not succeed anyway. */
 enum { LOGIN_REQUEST_MAX = 2 * PASSWORD_SIZE_MAX };
 
 struct login {

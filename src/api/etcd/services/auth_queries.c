@@ -33,10 +33,11 @@ static void sort_names(char **names, size_t n)
         qsort(names, n, sizeof *names, compare_names);
 }
 
-/* Called when the requested user or role is missing from the list that the node returned.  The
- * first lookup (`own`) lists only the client's own user and roles.  In that case, this function
- * looks again among all users and roles, which only an administrator may do.  After that second
- * lookup, it fails the call with `err`. */
+/* Handles a requested user or role that is missing from the list that the node returned.
+ *
+ * The first lookup (`own` is true) lists only the client's own user and roles.  If that lookup
+ * missed, this function starts a second lookup among all users and roles, which only an
+ * administrator may do.  If the second lookup missed, it fails the call with `err`. */
 static void not_found(struct call *call, enum err err)
 {
     if (call->op.auth.own)

@@ -95,9 +95,9 @@ void etcd_auth_enable(struct call *call)
     submit(call, (struct auth_edit){ .kind = EDIT_ENABLE });
 }
 
-/* Reports an error if this node still requires authentication because it runs with --auth.  The
- * AuthDisable command has been applied even then, so an operator can undo `etcdctl auth enable`
- * without first restarting the node. */
+/* Runs after the AuthDisable command.  Reports an error if this node still requires authentication
+ * because it runs with --auth.  The command has taken effect despite that error, so an operator can
+ * undo `etcdctl auth enable` without first restarting the node. */
 static void on_disabled(struct call *call)
 {
     static const struct rpc_error still_required = {
@@ -120,8 +120,8 @@ void etcd_auth_disable(struct call *call)
 
 /* The call's state (rpc->state) while a new password is being hashed. */
 struct new_password {
-    /* Receives the password's salt and hash.  This field must come first, because the handlers also
-     * use rpc->state as a pointer to it. */
+    /* Receives the password's salt and hash.  This field must come first, because some handlers
+     * treat `rpc->state` as a pointer to a struct auth_token. */
     struct auth_token user;
     const char *text;
 };
@@ -132,9 +132,9 @@ static enum err hash(struct call *call)
     return password_set(&password->user, slice_text(password->text));
 }
 
-/* Hashes the password `text` in the background, and then calls `finish`.  As in etcd, `bcrypt_hash`
- * is ignored if `text` is not empty.  A request that has `bcrypt_hash` but no password is
- * refused. */
+/* Hashes the password `text` in the background, and then calls `finish`.  etcd's API also lets a
+ * client send a password that is already hashed, `bcrypt_hash`.  As in etcd, that hash is ignored
+ * if `text` is not empty.  A request that has only the hash is refused. */
 static void hash_password(struct call *call, const char *text, const char *bcrypt_hash,
                           void (*finish)(struct call *))
 {

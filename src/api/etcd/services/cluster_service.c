@@ -105,9 +105,10 @@ static void reply_latest_members(struct call *call)
         reply_local_members(call);
 }
 
-/* A request without `linearizable` must succeed even without a quorum.  The node still tries
- * briefly to get the latest list, but falls back to its local list.  It uses the local list at once
- * if it has no leader, or if the client is not authenticated. */
+/* Lists the cluster's members.  A request without `linearizable` must succeed even without a
+ * quorum.  For such a request, the node tries briefly to get the latest list, and then falls back
+ * to its local list.  The node uses the local list at once if it has no leader, or if the client is
+ * not authenticated. */
 void etcd_member_list(struct call *call)
 {
     const Etcd__MemberListRequest *request = call->rpc->request;
@@ -278,8 +279,9 @@ void etcd_member_update(struct call *call)
 
 static void on_leader_moved(struct call *call)
 {
-    /* Do not send the usual UNAVAILABLE here.  Clients would retry until their deadline, and the
-     * user would never see the reason for the refusal. */
+    /* If the transfer was refused with ERR_QUORUM_AT_RISK, do not send the usual gRPC status for
+     * that error, UNAVAILABLE.  Clients would retry until their deadline, and the user would never
+     * see the reason for the refusal. */
     if (call->op.err == ERR_QUORUM_AT_RISK && call->op.why != NULL)
         rpc_fail(call, (struct rpc_error){ GRPC_FAILED_PRECONDITION, call->op.why });
     else if (!change_failed(call))

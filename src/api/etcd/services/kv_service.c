@@ -57,12 +57,13 @@ struct streaming {
     bool fetching;
 };
 
-/* One message of a RangeStream.  The message wraps a RangeResponse, which holds the current page of
- * `range`. */
+/* One response message of etcd's RangeStream call.  The message wraps a RangeResponse with the page
+ * of keys that `range` has just read. */
 struct chunk {
     const struct range_read *range;
-    /* The field of the wrapper that holds `response`.  It is NULL while `size` is computed, so that
-     * the wrapper's bytes are not counted. */
+    /* The protobuf field that holds `response` in the enclosing RangeStream message.  It is NULL
+     * while `size` is being computed, so that `size` does not include the bytes of the enclosing
+     * message. */
     const ProtobufCFieldDescriptor *field;
     /* The RangeResponse without its keys.  The keys are encoded directly from the current page of
      * `range`. */
@@ -190,11 +191,11 @@ void etcd_delete(struct call *call)
 }
 
 /* Delays the response to Compact until this node has applied the compaction.  Otherwise the
- * client's next serializable read could still see the compacted revisions.  (A serializable read
- * waits for the revision of the client's last write, but a compaction creates no revision.)
+ * client's next serializable read could still see the compacted revisions.  That read only waits
+ * for the revision of the client's last write, and a compaction creates no revision.
  *
- * With `physical`, the response also waits until this node has deleted the old versions from its
- * disk, which may take longer than the default timeout. */
+ * If the request sets `physical`, the response also waits until this node has deleted the old
+ * versions from its disk.  That may take longer than the default timeout. */
 static void on_compacted(struct call *call)
 {
     const Etcd__CompactRequest *request = call->rpc->request;

@@ -35,9 +35,9 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
     return response;
 }
 
-/* Returns the header for a response whose content came from the leader.  This node may have
- * acknowledged writes that it has not applied yet.  So the header's revision is at least that of
- * the latest write that this worker has acknowledged. */
+/* Returns the header for a response whose content came from the leader.  The local node may not yet
+ * have applied a write that this worker has already acknowledged to a client.  The header must not
+ * show an older revision than that write, so it takes the higher of the two revisions. */
 static Etcd__Header header_after_leader(struct call *call)
 {
     uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written_revision;
@@ -154,9 +154,10 @@ void etcd_lease_keepalive(struct call *call)
 /* ---- LeaseTimeToLive, which gets the remaining time from the leader, and optionally lists the
  * lease's keys */
 
-/* Adds a page of the lease's keys to the response.  A key range is read twice at one revision,
- * first to measure the response and then to stream it.  A lease's keys cannot be read that way, so
- * they are all collected in memory. */
+/* Adds a page of the lease's keys to the response, which collects all of them in memory.  The keys
+ * cannot be streamed like those of a Range request.  Streaming needs two reads at the same
+ * revision, one to compute the response's size and one to send it, and a lease's keys cannot be
+ * read that way. */
 static void on_keys_listed(struct call *call)
 {
     const struct list_result *page = &call->op.lease.keys;

@@ -33,8 +33,8 @@
 
 enum {
     NAME_MAX_SIZE = KEY_SIZE_MAX - LOCK_KEY_SUFFIX_MAX,
-    /* If a request for a lock or an election names no lease, it gets a new lease with this time to
-     * live. */
+    /* If a request for a lock or an election names no lease, the server creates a lease with this
+     * time to live. */
     DEFAULT_TTL_MS = 60 * 1000,
 };
 
@@ -51,7 +51,9 @@ struct observer {
     /* The mod_revision of the election winner's key when the last response was sent.  The Observe
      * call sends a new response only when that revision changes. */
     int64_t sent_revision;
-    bool busy; /* True while a read of the candidates or a watch on them is in flight. */
+    /* True while a request to read or to watch the keys of the election's candidates is in
+     * flight. */
+    bool busy;
 };
 
 static ProtobufCBinaryData name_with(struct call *call, ProtobufCBinaryData name, char last)
@@ -73,8 +75,9 @@ static bool check_request(struct call *call)
 
 /* ---- Lock and Campaign */
 
-/* Handles any failure of a waiting call.  It deletes the candidate's key, which would otherwise
- * block later candidates until its lease expires. */
+/* Handles any failure of a Lock or Campaign call that is waiting for its turn.  Deletes the key
+ * that queues this client for the lock.  Otherwise that key would block later clients until its
+ * lease expires. */
 static void give_up(struct call *call, struct rpc_error error)
 {
     lock_queue_abandon(call);
@@ -110,8 +113,8 @@ static void on_waited(struct call *call, enum lock_wait_result result)
         call_fail_op(call);
 }
 
-/* Puts the candidate into the lock's queue.  If the request named no lease, this function runs as
- * the completion callback of the write that granted a new lease. */
+/* Puts the client into the lock's queue of waiters.  If the request named no lease, etcd_lock first
+ * creates a lease, and this function runs as the completion callback of that write. */
 static void enqueue(struct call *call)
 {
     const Etcd__LockRequest *request = call->rpc->request;
@@ -250,8 +253,9 @@ static void on_leader_read(struct call *call)
     }
 }
 
-/* Finds the election's winner, and passes it to `done`.  The first read uses the latest revision.
- * Later reads use the revision that on_candidates_changed has stored in observer->watch.next. */
+/* Finds the current winner of the etcd election, and passes it to `done`.  The candidates are read
+ * at the revision in observer->watch.next, which on_candidates_changed sets.  On the first call
+ * that field is zero, which selects the latest revision. */
 static void read_leader(struct call *call, void (*done)(struct call *, Etcd__LeaderResponse *))
 {
     struct observer *observer = call->rpc->state;
@@ -292,8 +296,9 @@ static void on_candidates_changed(struct call *call)
         return;
     }
     observer->watch.next = kv_view_at(first.item.revision);
-    /* Free the list of changes now.  Otherwise it would stay in memory for as long as a slow client
-     * delays the next read. */
+    /* Free the changes that the watch returned.  The next read of the election's winner waits until
+     * the client accepts more output, and a slow client would keep the changes in memory all that
+     * time. */
     op_clear_result(&call->op);
     observer->busy = false;
     stream_wake(call);

@@ -239,8 +239,9 @@ static Etcd__HealthResponse__Status health_of_service(const char *service,
                                                      : ETCD__HEALTH_RESPONSE__STATUS__NOT_SERVING;
 }
 
-/* Sends the health status if it differs from the status that was sent last.  The method Check ends
- * after the first message, while Watch keeps polling. */
+/* Sends the health status to the client, unless it equals the status that was sent last.  Serves
+ * two methods of gRPC's health service: Check ends after the first message, while Watch keeps
+ * polling the status. */
 static void send_health(struct call *call)
 {
     const Etcd__HealthRequest *request = call->rpc->request;
@@ -270,9 +271,9 @@ void etcd_health_watch(struct call *call)
     call_submit(call, OP_STATUS, open_health_stream);
 }
 
-/* Handles the Check method of gRPC's health service.  The reply is sent as a stream of one message,
- * and not with rpc_reply.  rpc_reply would add etcd's response header, which gRPC's health response
- * does not have. */
+/* Handles the Check method of gRPC's health service.  rpc_reply cannot send the reply, because it
+ * adds etcd's response header, which gRPC's health response does not have.  So the reply is sent by
+ * etcd_health_watch, as a stream that ends after one message. */
 void etcd_health(struct call *call)
 {
     const Etcd__HealthRequest *request = call->rpc->request;

@@ -2,18 +2,21 @@
  * stream, and each watcher reports the changes in one key range.
  *
  * A watcher is a cursor into the stored history of changes.  It asks the node for the next page of
- * changes, sends them as events, and asks again.  If the client has not read its earlier responses,
- * the page is dropped and the cursor moves back, so a slow client costs no memory.  The watcher is
- * then *stalled*, and reads the same changes again later.
+ * changes, sends them as events, and asks again.
  *
- * A response contains only whole revisions, because a client that reconnects resumes after the
- * revision of its last event.  A revision that is larger than a page is therefore read twice.  The
- * first pass skips the values and only computes the message's size, which gRPC needs in advance.
- * The second pass sends the revision page by page.  Meanwhile the watcher is the stream's *sender*,
- * and nothing else may be sent.
+ * A slow client must not cost memory.  So if the client has not read its earlier responses, the
+ * watcher drops the page and moves its cursor back.  The watcher is then *stalled*, and reads the
+ * same changes again later.
+ *
+ * A response must contain only whole revisions, because a client that reconnects resumes after the
+ * revision of its last event.  gRPC needs a message's size in advance, so a revision that is larger
+ * than a page is read twice.  The first pass skips the values and only computes the size.  The
+ * second pass sends the revision page by page.  During that pass the watcher is the stream's
+ * *sender*, and nothing else may be sent on the stream.
  *
  * A client may ask for a *progress response*.  A progress response with revision R promises that
- * every watcher has sent all events up to R, and no later event.  For example, with R = 10:
+ * every watcher on the stream has sent all events up to R, and no later event.  For example, with R
+ * = 10:
  *
  *   watcher A has sent up to revision 7      it is *lagging*, and must send 8 to 10 first
  *   watcher B finds an event at revision 11  it is *held* until the progress response is sent */
@@ -40,8 +43,9 @@
 
 enum {
     NO_WATCHER = -1,
-    /* When a slow client has caught up, its watchers reread the changes that they had to drop.  At
-     * most this many do so at once, because the client may soon fall behind again. */
+    /* While a client reads too slowly, its watchers drop their changes.  When the client has caught
+     * up, they read those changes again.  At most this many watchers do so at once, because the
+     * client may soon fall behind again. */
     RESUMED_MAX = 16,
     HEAD_SIZE_MAX = 128, /* An upper bound on the bytes of a WatchResponse without its events. */
     DENIAL_TEXT_MAX = 128,
@@ -66,9 +70,9 @@ struct event_batch {
 struct watcher {
     RB_ENTRY(watcher) by_id;
     TAILQ_ENTRY(watcher) link;
-    /* The list in which the watcher is waiting, or NULL.  It waits in the stream's list `stalled`
-     * if it had to drop its changes because the stream could not send them.  It waits in `held`
-     * until a progress response has been sent. */
+    /* The list in which the watcher is waiting, or NULL.  Its stream has two such lists:
+     *   stalled   the watcher had to drop its changes, because the stream could not send them
+     *   held      the watcher's next event must not be sent before a pending progress response */
     struct watchers *list;
     /* `stream` is the client's Watch call.  `call` is a child call of `stream`, and reads the
      * changes for this watcher. */
@@ -81,7 +85,8 @@ struct watcher {
     /* If `notifies` is set, the time at which the next periodic progress notification is due. */
     uint64_t notify_ms;
     bool notifies;
-    /* True while the watcher rereads changes that it dropped when its stream could not send. */
+    /* True while the watcher reads changes for a second time.  It had to drop them the first time,
+     * because its stream could not send them. */
     bool resumed;
     bool has_own_id; /* True if the client has chosen the watch id. */
     struct watch_cursor cursor;
@@ -105,8 +110,8 @@ struct watching {
      * The client's next request waits meanwhile. */
     bool busy;
     uint64_t sent_revision; /* The highest revision in the header of any response so far. */
-    /* The client may ask for a progress response, which promises that all events up to a revision
-     * were sent.  This is that revision while the response is pending, and otherwise 0. */
+    /* The revision that a pending progress response will report, or 0 if none is pending.  A client
+     * requests that response to learn up to which revision all events have been sent. */
     uint64_t progress;
     /* The number of watchers that have not yet sent all events up to `progress`. */
     size_t n_lagging;
@@ -115,13 +120,14 @@ struct watching {
      * progress response has been sent. */
     struct watchers held;
     unsigned n_resumed;
-    /* The watcher that is partway through sending a revision whose events span several pages, or
-     * NULL.  No other watcher may send until it has finished. */
+    /* The watcher that is partway through sending a revision with too many events to read at once,
+     * or NULL.  No other watcher may send on the stream until this one has finished. */
     struct watcher *sender;
     /* The events of the response that is being sent, or whose size is being computed before it is
      * sent. */
     struct event_batch batch;
-    /* A new watcher whose "created" response must wait until `sender` has finished, or NULL. */
+    /* A new watcher whose "created" response must wait until the watcher `sender` has sent the rest
+     * of its revision.  NULL if there is none. */
     struct watcher *unconfirmed;
 };
 
@@ -210,9 +216,9 @@ static uint64_t events_first_revision(const struct event_format *format,
     return next_event(format, changes, &(size_t){ 0 }, &change) ? change.item.revision : UINT64_MAX;
 }
 
-/* Extends `piece` with consecutive events from the page `piece->changes`.  Stops at revision `end`,
- * at the size limit `bytes_max`, or at the end of the page.  Returns the byte offset in the page at
- * which the next piece begins. */
+/* Adds consecutive watch events from the page `piece->changes` to `piece`, a group of events that
+ * is sent in one write.  Stops before revision `end`, at the size limit `bytes_max`, or at the end
+ * of the page.  Returns the byte offset in the page at which the next piece begins. */
 static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_max)
 {
     struct kv_change change;
@@ -281,9 +287,9 @@ static void send_piece(struct call *stream, struct piece piece, struct event_bat
         batch->message_size = 0;
 }
 
-/* Sends the events in `changes`, which events_measure has already counted in `batch`.  Nothing else
- * may be sent on the stream until batch->n is 0.  If the size of the events has changed since they
- * were measured, the stream fails. */
+/* Sends the watch events in `changes` to the client.  events_measure must already have recorded
+ * their number and size in `batch`.  The caller must send nothing else on the stream until batch->n
+ * has dropped to 0.  The stream fails if the size of the events no longer matches `batch`. */
 static void events_send(struct call *stream, const struct event_format *format,
                         const struct kv_page *changes, struct event_batch *batch)
 {
@@ -292,9 +298,9 @@ static void events_send(struct call *stream, const struct event_format *format,
         at = measure_piece(&piece, batch->end, format->fragments ? FRAGMENT_BYTES : UINT64_MAX);
         if (piece.n == 0)
             return;
-        /* The message's size was computed and announced earlier.  A compaction since then may have
-         * removed the events' previous values.  Fail if the events no longer add up to the
-         * announced size. */
+        /* The size of the response was computed earlier, and has already been announced to the
+         * client.  A compaction since then may have removed the events' previous values.  Fail if
+         * the events no longer add up to the announced size. */
         if (piece.n > batch->n || piece.bytes > batch->bytes ||
             (piece.n == batch->n && piece.bytes != batch->bytes)) {
             rpc_fail(stream, ETCD_VIEW_CHANGED);
@@ -306,9 +312,12 @@ static void events_send(struct call *stream, const struct event_format *format,
 
 /* ---- Advancing and ending a watcher */
 
-/* Records that the watcher has sent all events before revision `next`.  A progress response must
- * wait until all watchers of the stream have reached its revision.  If this watcher was the last,
- * wakes the stream to send the response. */
+/* Records that the watcher has sent all events before revision `next`.
+ *
+ * The client may have asked for a progress response, which promises that all events up to the
+ * revision `watching->progress` were sent.  That response waits until every watcher of the stream
+ * has got that far.  If this watcher is the last to do so, wakes the stream to send the
+ * response. */
 static void advance(struct watcher *watcher, uint64_t next)
 {
     struct watching *watching = watching_of(watcher);
@@ -332,7 +341,7 @@ static void move_to_list(struct watcher *watcher, struct watchers *list)
 
 /* A watcher drops changes while its client is too slow, and rereads them later.  This function
  * records that the watcher has finished rereading.  At most RESUMED_MAX watchers may reread at
- * once, so it wakes the stream to let the next watcher start. */
+ * once, so the function also wakes the gRPC stream, which lets the next watcher start. */
 static void end_resumption(struct watcher *watcher)
 {
     if (!watcher->resumed)
@@ -410,8 +419,9 @@ static void read_changes(struct watcher *watcher)
 {
     struct watching *watching = watching_of(watcher);
     struct call *call = watcher->call;
-    /* The read must not wait for new changes if this watcher is holding up other watchers or a
-     * progress response. */
+    /* Normally the read waits until there are new changes.  It must return at once instead if other
+     * watchers on the stream, or a progress response to the client, are waiting for this
+     * watcher. */
     watcher->cursor.no_wait = watcher->resumed || watching->sender == watcher ||
                               watcher->next_revision <= watching->progress;
     watcher->read_from = watcher->cursor.next;
@@ -433,9 +443,9 @@ static void begin_batch(struct watcher *watcher, uint64_t end)
     watching->sent_revision = max_u64(watching->sent_revision, end - 1);
 }
 
-/* Sends as many of the page's events as may be sent now.  `first` is the revision of the first
- * event.  Returns the revision from which the watcher must read next, which is `first` if nothing
- * was sent. */
+/* Sends the client as many events from `changes` as it may get now.  `first` is the revision of the
+ * first event.  Returns the revision from which the watcher must read next, which is `first` if
+ * nothing was sent. */
 static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, uint64_t first)
 {
     struct watching *watching = watching_of(watcher);
@@ -449,9 +459,9 @@ static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, 
         move_to_list(watcher, &watching->held);
         return first;
     }
-    /* The events of revision `first` do not fit into one page of results.  Reread that revision
-     * without values to compute the size of the response message, and then send the events page by
-     * page. */
+    /* If the cursor is still in revision `first`, that revision's events do not fit into one page
+     * of results.  Reread the revision without values to compute the size of the response message,
+     * and then send the events page by page. */
     if (first == end) {
         begin_batch(watcher, first + 1);
         watching->sender = watcher;
@@ -515,8 +525,9 @@ static bool on_page_measured(struct watcher *watcher, const struct kv_page *chan
     return true;
 }
 
-/* Sends one page of the changes of a revision that spans several pages.  Returns false if the
- * watcher must not read the next page yet.  on_ready then resumes the watcher later. */
+/* Sends the client one page of changes, from a revision that is too large for a single page.
+ * Returns false if the stream's output is full, so that the watcher must not read the next page
+ * yet.  on_ready resumes the watcher once there is room. */
 static bool on_page_to_send(struct watcher *watcher, const struct kv_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
@@ -542,15 +553,18 @@ static void on_read_failed(struct watcher *watcher, enum err err)
 {
     struct watching *watching = watching_of(watcher);
     bool is_refusal = err == ERR_COMPACTED || err == ERR_FORBIDDEN;
-    /* A revision larger than a page is read twice: first without values to compute its size, then
-     * to send it.  If the first pass has failed, nothing is partly sent, so release the stream. */
+    /* If a revision's changes do not fit into one batch, the watcher reserves the stream (`sender`)
+     * and reads the revision twice: first without values (`keys_only`) to compute the message's
+     * size, and then to send it.  If the first pass has failed, nothing has been sent yet, so
+     * release the stream for the other watchers. */
     if (watching->sender == watcher && watcher->cursor.keys_only)
         end_sending(watcher);
     if (watching->sender == NULL || !is_refusal) {
         fail(watcher, err, false);
     } else if (watching->sender == watcher) {
-        /* This watcher's message is partly sent, so no cancel response can follow.  Close the
-         * stream; the client gets the real error when it resumes the watch. */
+        /* A response for this watcher is only partly sent, so the response that cancels the watch
+         * cannot follow it.  Close the whole gRPC stream instead.  The client gets the real error
+         * when it resumes the watch. */
         rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
     } else {
         /* Another watcher's message is partly sent, so this watcher's cancel response must wait.
@@ -580,8 +594,8 @@ static void on_changes(struct call *call)
         on_read_failed(watcher, call->op.err);
         return;
     }
-    /* Move the page of changes out of call->op, so that this function can free the page even if the
-     * watcher has to wait before its next read. */
+    /* Move the page of changes out of call->op, so that it can be freed below.  Otherwise it would
+     * stay allocated until the watcher's next read, which may have to wait. */
     struct kv_page changes = call->op.watch.changes;
     call->op.watch.changes = (struct kv_page){ 0 };
     bool reads_on;
@@ -723,9 +737,9 @@ static bool any_starts_after(struct watching *watching, uint64_t revision)
 /* Chooses the revision that a progress response will report, and starts waiting for the watchers
  * that have not reached that revision.
  *
- * No response is sent if any watcher starts after that revision, as in etcd.  A client that
- * reconnects resumes all its watchers from the reported revision, so that watcher would get events
- * from before its start. */
+ * As in etcd, no response is sent if any watcher starts after that revision.  The reason is that a
+ * client that reconnects resumes all its watchers from the reported revision.  A watcher with a
+ * later start would then get events that it did not ask for. */
 static void begin_progress(struct call *call)
 {
     struct watching *watching = call->rpc->state;
@@ -742,9 +756,9 @@ static void begin_progress(struct call *call)
     RB_FOREACH (watcher, watcher_tree, &watching->all) {
         if (watcher->next_revision > watching->progress)
             continue;
-        /* This watcher has not yet reached the revision for the progress response, and its read may
-         * be waiting for a change that never comes.  Cancel the read.  The node then completes it
-         * with the cursor at the latest revision. */
+        /* The progress response must wait until this watcher has caught up to `watching->progress`.
+         * But the watcher's read may be waiting for a change that never comes, so cancel the read.
+         * The node then completes the read, and moves its cursor to the latest revision. */
         watching->n_lagging++;
         atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }

@@ -148,9 +148,9 @@ static void write_tolerance(struct json *out, const struct node_cluster *cluster
     json_close(out, ']');
 }
 
-/* Writes the cluster version and the state of a rolling upgrade.  An upgrade is pending as soon as
- * one member supports a higher version.  The upgrade waits for the members that are down or do not
- * support that version yet. */
+/* Writes the cluster version and the state of a rolling upgrade as JSON.  An upgrade is pending as
+ * soon as one member supports a higher version than the cluster's.  The upgrade waits for the
+ * members that are down or do not support the higher version yet. */
 static void write_upgrade(struct json *out, const struct node_cluster *cluster,
                           const struct leader_view *info, uint16_t version)
 {

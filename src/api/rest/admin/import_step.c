@@ -41,7 +41,7 @@ static void on_applied(struct call *call)
     const struct command_result *result = op_write_result(&call->op);
     const struct import_step *step = call->ctx;
     enum err err = result != NULL ? result->err : OK;
-    /* Only the step that `holdfast etcd-import --abort` sends has revision 0. */
+    /* An import step with revision 0 can only come from `holdfast etcd-import --abort`. */
     if (err == ERR_CONDITION_FAILED && step->revision == 0)
         call_reject(call, err, "after the cut-over it cannot be aborted", "no import is under way");
     else if (err == ERR_CONDITION_FAILED)

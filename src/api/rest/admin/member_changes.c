@@ -62,9 +62,10 @@ static bool path_member(struct call *call, const char *action, struct problem *p
 
 /* ---- Membership changes */
 
-/* Sends the error of a failed membership change, with a hint that fits the cause.  If an unhealthy
- * voter makes the change a risk to the quorum, the hint says to repair or remove that voter first.
- * The hint can be followed, because the leader always allows a lost member to be removed. */
+/* Responds to a failed membership change with its error, and with a hint that fits the cause.  If
+ * the change was refused because an unhealthy voter puts the quorum at risk, the hint says to
+ * repair or remove that voter first.  That removal will not be refused in turn, because the leader
+ * always allows a lost member to be removed. */
 static void fail_change(struct call *call)
 {
     const struct op *op = &call->op;
@@ -107,9 +108,9 @@ static void write_configuration(struct json *out, const char *name,
     json_close(out, ']');
 }
 
-/* Returns the id of the member that the change has added or affected.  The request may have let the
- * leader choose the id.  The function then finds the member in the new configuration `now`, by its
- * incarnation (the random id of its data directory) or by its address. */
+/* Returns the id of the member that the change has added or affected.  If the request left the
+ * choice of the id to the leader, the member is looked up in the new configuration `now`.  It is
+ * found by its incarnation (the random id of its data directory) or by its address. */
 static raft_id subject_of(const struct member_change *change, const struct configuration *now)
 {
     raft_id id = change->type == MEMBER_REPLACE ? change->new_id : change->id;
@@ -211,11 +212,12 @@ static bool read_address(const struct json_value *value, struct member_change *c
 
 enum { RECENT_CONTACT_MS = 1000 };
 
-/* Returns false, with the error in `problem`, if a joining node asks for a name that another member
+/* Returns false, with the error in `problem`, if a joining node asks for a name that a member
  * already has.  There are two exceptions:
- *   - A node may take the name of the member that it replaces, even if others have that name too.
- *   - A learner at the joining node's own address is ignored.  It is assumed to be left over from
- *     the node's earlier attempt to join, and the leader deals with it. */
+ *   - The joining node may take the name of the member that it replaces, even if further members
+ *     have the same name.
+ *   - The name may belong to a learner at the joining node's own address.  That learner is
+ *     taken to be left over from the node's earlier attempt to join, and the leader handles it. */
 static bool name_is_free(const struct node_cluster *cluster, struct slice name,
                          const struct member_change *change, struct problem *problem)
 {
@@ -225,8 +227,8 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     for (uint32_t i = 0; replaced != NULL && i < cluster->n; i++)
         if (members[i].replaces == replaced->id && members[i].id != change->new_id &&
             strcmp(members[i].raft_addr, change->raft_addr) != 0)
-            /* Another node is already replacing the member `replaced`, and will inherit the
-             * name. */
+            /* A different node is already replacing that member and will inherit its name, so the
+             * joining node may not take it. */
             replaced = NULL;
     if (replaced != NULL && slice_equal(name, slice_text(replaced->name)))
         return true;
@@ -251,10 +253,10 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     return true;
 }
 
-/* A node that has lost its disk rejoins by asking to replace the member that has the node's own
- * name.  But no member has that name if the node never announced it to the cluster.  In that case
- * this function looks for an unnamed member at the node's address.  If there is one, it stores the
- * member's id in change->id and returns true. */
+/* Handles a special case of rejoining.  A node that has lost its disk asks to replace its former
+ * self, and identifies that member by name.  But if the node never announced its name to the
+ * cluster, no member has that name.  So this function looks for an unnamed member at the requesting
+ * node's address.  If there is one, it stores the member's id in change->id and returns true. */
 static bool find_unnamed_self(const struct node_cluster *cluster, const struct json_value *values,
                               struct member_change *change)
 {
@@ -314,10 +316,11 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
                                            .joiner_addr = change->raft_addr };
     if (values[BODY_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
-        /* The member to replace was not found.  The joining node may have replaced that member long
-         * ago, then lost its disk and restarted with the old --replace flag.  In that case a member
-         * already has the joining node's name, and name_is_free changes the error to one that gives
-         * this member's id. */
+        /* The member to replace was not found.  Perhaps the joining node replaced that member long
+         * ago, later lost its disk, and has now restarted with the outdated --replace flag.  The
+         * cluster then still has a member with the joining node's name.  In that case name_is_free
+         * overwrites `problem` with a more useful error, which gives the id of the member with that
+         * name. */
         if (values[BODY_NAME].present && problem->err == ERR_NO_MEMBER)
             name_is_free(cluster, values[BODY_NAME].text, change, problem);
         return false;
@@ -349,9 +352,10 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
 /* Returns false, with the error in `problem`, if a joining node's TLS certificate does not cover
  * the raft address that it wants to join with.
  *
- * If a firewall blocks the joining node, this node fetches the request from it, checks its
- * certificate, and sends the request to itself (src/server/bootstrap/question.h).  In that case,
- * the certificate on this connection must cover this node's own address instead. */
+ * There is one exception.  If a firewall keeps the joining node from connecting, a member connects
+ * to the joining node, checks its certificate, and fetches the join request.  The member then sends
+ * that request to itself (src/server/bootstrap/question.h).  On that last connection, the
+ * certificate must cover the member's own address. */
 static bool certificate_matches(const struct call *call, const struct member_change *change,
                                 struct problem *problem)
 {

@@ -13,10 +13,10 @@ struct member_query {
     /* While a learner replaces a member, the two may share a name and an address.  The query then
      * means the learner if this flag is set, and otherwise the member that is being replaced. */
     bool prefers_successor;
-    /* If the query comes from a joining node that names the member it wants to replace, these are
-     * the joining node's id and address.  Otherwise they are 0 and NULL.  The joining node itself
-     * never matches the query.  If several members have the name, the member at `joiner_addr` is
-     * chosen. */
+    /* A joining node may name the member that it wants to replace.  For such a query, these are the
+     * joining node's own id and address.  Otherwise they are 0 and NULL.  The lookup never returns
+     * the joining node itself.  If several members have the requested name, it returns the member
+     * at `joiner_addr`. */
     raft_id joiner_id;
     const char *joiner_addr;
 };

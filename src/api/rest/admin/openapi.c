@@ -4,10 +4,14 @@
  * they cannot get out of date.  The rest comes from the file src/api/openapi.json, which is
  * compiled into the program.
  *
- * That file has an object "operations" in place of OpenAPI's "paths".  In each operation, "route"
- * is the label of a route in the table, "takes" or "may_take" is the request body, and "returns" is
- * the response.  A JSON body is given by the name of its schema, and any other body by its media
- * type.  A route without an operation is left out of the document. */
+ * That file has an object "operations" in place of OpenAPI's "paths".  Each operation has these
+ * members:
+ *   "route"                 the label of a route in the route table
+ *   "takes" or "may_take"   the request body
+ *   "returns"               the response body
+ *
+ * A JSON body is given by the name of its schema, and any other body by its media type.  A route
+ * without an operation is left out of the document. */
 #include "openapi.h"
 
 #include "../../call.h"
