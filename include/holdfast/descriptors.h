@@ -35,7 +35,7 @@ bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
                        uint32_t clients_wanted, struct descriptors *out);
 
 /* Raises the process's soft limit on open files to the hard limit, and returns the new limit. */
-uint64_t descriptors_limit(void);
+uint64_t descriptors_raise_limit(void);
 
 /* Grows the kernel's descriptor table to `n` entries in advance.  Call this before starting
  * threads.  In a process with threads, each growth of the table would stall the thread that accepts

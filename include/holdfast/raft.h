@@ -693,7 +693,7 @@ uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values);
 raft_id raft_transfer_target(const struct raft *r);
 
 /* Returns the index of the last no-op or configuration entry that this leader has appended. */
-raft_index raft_last_noop(const struct raft *r);
+raft_index raft_last_noop_or_config(const struct raft *r);
 
 /* Returns the index and term of the last log entry.  A witness has no log, and returns the highest
  * position that a leader has reported to it. */

@@ -41,7 +41,7 @@ struct admission {
     /* The seed of the fast hash in hash_of.  It is random, so clients cannot construct
      * collisions. */
     uint64_t seed;
-    /* Random bytes that secret_key_of mixes into its SHA-256, so clients cannot predict that
+    /* Random bytes that keyed_hash_of mixes into its SHA-256, so clients cannot predict that
      * hash. */
     unsigned char secret[16];
     uint64_t login_ttl_ms;
@@ -214,7 +214,7 @@ bool admission_is_root(struct admission *admission, const struct credential *cre
 /* Returns a nonzero 64-bit hash of the `n` parts.  It is taken from a SHA-256 of the parts and this
  * process's random secret.  Use it instead of the faster hash_of wherever a collision would wrongly
  * grant or deny access. */
-static uint64_t secret_key_of(const struct admission *admission, const struct slice *parts,
+static uint64_t keyed_hash_of(const struct admission *admission, const struct slice *parts,
                               size_t n)
 {
     unsigned char digest[AUTH_DIGEST_SIZE];
@@ -237,7 +237,7 @@ static bool is_login_token(const struct admission *admission, struct slice text,
 {
     if (!login_token_read(text, out))
         return false;
-    uint64_t key = secret_key_of(admission, &text, 1);
+    uint64_t key = keyed_hash_of(admission, &text, 1);
     if (recent_keys_get(&admission->logins, key) != 0 || login_token_is_signed(text))
         out->login.key = key;
     return out->login.key != 0;
@@ -343,7 +343,7 @@ bool admission_identify_sealed(struct admission *admission, const struct blob *s
         *out = (struct credential){ .kind = CREDENTIAL_TOKEN,
                                     .id = id,
                                     .sealed = sealed,
-                                    .cookie_key = secret_key_of(admission, &bytes, 1) };
+                                    .cookie_key = keyed_hash_of(admission, &bytes, 1) };
     else if (unseal_root_token(admission, bytes, now_ms, out))
         out->kind = CREDENTIAL_ROOT;
     return out->kind != CREDENTIAL_NONE;
@@ -522,7 +522,7 @@ uint64_t admission_guess_key(const struct admission *admission, uint64_t login_k
 {
     const struct slice parts[] = { slice_of(&login_key, sizeof login_key), name,
                                    slice_of(user->digest, sizeof user->digest), password };
-    return secret_key_of(admission, parts, sizeof parts / sizeof parts[0]);
+    return keyed_hash_of(admission, parts, sizeof parts / sizeof parts[0]);
 }
 
 bool admission_guess_has_failed(const struct admission *admission, uint64_t guess_key)

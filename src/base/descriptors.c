@@ -36,7 +36,7 @@ bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
     return true;
 }
 
-uint64_t descriptors_limit(void)
+uint64_t descriptors_raise_limit(void)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)

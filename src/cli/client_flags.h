@@ -85,7 +85,7 @@ enum client_flag {
     FLAG_MEMBER = 1 << 9,
     /* Marks the flags that `holdfast backup` accepts, such as --force, which replaces an existing
      * file. */
-    FLAG_REPLACE = 1 << 10,
+    FLAG_BACKUP = 1 << 10,
     FLAG_BENCH = 1 << 11,
     FLAG_TOKEN = 1 << 12,
     FLAG_LOCK = 1 << 13,

@@ -69,7 +69,7 @@ const struct client_command client_commands[] = {
     { "whoami", "", "print your identity and permissions", 0, 0, 0, .run = client_whoami },
     { "backup", "FILE | DIRECTORY --keep=N",
       "write a verified copy of all data to a file, or to standard output (-)",
-      FLAG_READ | FLAG_REPLACE, 1, 1, .run = client_backup },
+      FLAG_READ | FLAG_BACKUP, 1, 1, .run = client_backup },
     { "export", "[PREFIX]", "write keys and values to standard output, as lines of JSON",
       FLAG_READ | FLAG_PREFIX | FLAG_PERCENT | FLAG_AT | FLAG_EXPORT, 0, 1, .run = client_export },
     { "import", "FILE", "verify an export from a file or standard input (-), then write its keys",

@@ -353,12 +353,13 @@ static void on_evhttp_close(struct evhttp_connection *evcon, void *arg)
     connection_set_buffered(connection, 0);
     if (request != NULL) {
         request->connection = NULL;
-        if (request->answered)
+        if (request->answered) {
             request->ev = NULL;
-        /* If the request is still unanswered, its handler may go on reading it.  In that case the
-         * `else` branch takes ownership of the request, to keep evhttp from freeing it. */
-        else
+        } else {
+            /* The handler may go on reading the unanswered request, so keep evhttp from freeing
+             * it. */
             evhttp_request_own(request->ev);
+        }
     }
     stranger_queue_remove(&server->strangers, &connection->stranger);
     event_free(connection->readable);

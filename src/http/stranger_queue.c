@@ -18,7 +18,7 @@ enum {
     /* In each iteration of the event loop, the time spent on the queued connections is at most the
      * time spent on other work, divided by this number.  So on a busy loop, the queued connections
      * get a third of the time.  On an idle loop, one queued connection is read per iteration. */
-    OTHER_WORK_PER_TURN = 2,
+    OTHER_WORK_DIVISOR = 2,
     TURN_MAX_US = 5000,
 };
 
@@ -86,7 +86,7 @@ static void on_turn(evutil_socket_t fd, short what, void *arg)
     (void)fd, (void)what;
     uint64_t start_us = clock_monotonic_us();
     uint64_t other_work_us = start_us - queue->turn_requested_us;
-    uint64_t end_us = start_us + MIN(other_work_us / OTHER_WORK_PER_TURN, (uint64_t)TURN_MAX_US);
+    uint64_t end_us = start_us + MIN(other_work_us / OTHER_WORK_DIVISOR, (uint64_t)TURN_MAX_US);
     while (queue->n_waiting > 0) {
         queue->step(take_next(queue)->owner);
         if (clock_monotonic_us() >= end_us)

@@ -138,7 +138,7 @@ static bool changes_witness_flag(const struct raft *r, const struct raft_members
 static void append_members(struct raft *r, const struct raft_members *members)
 {
     raft_index index = r->log.last + 1;
-    r->last_noop = index;
+    r->last_noop_or_config = index;
     raft_save_entries(r, index, 0, 1);
     r->update->what |= RAFT_SAVE_MEMBERS;
     members_append(r, index, members);

@@ -292,9 +292,9 @@ uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values)
     return r->members.n > 0 ? ~members_reached(r, inverted) : 0;
 }
 
-raft_index raft_last_noop(const struct raft *r)
+raft_index raft_last_noop_or_config(const struct raft *r)
 {
-    return r->last_noop;
+    return r->last_noop_or_config;
 }
 
 struct raft_position raft_last_position(const struct raft *r)

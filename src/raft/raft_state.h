@@ -172,7 +172,7 @@ struct raft {
      * majority pretends that every member answered at that time. */
     raft_msec quorum_since;
     /* The index of the last no-op or configuration entry that this leader has appended. */
-    raft_index last_noop;
+    raft_index last_noop_or_config;
     /* The leader uses these fields to decide whether it needs a witness (a voter that stores no
      * log) to commit entries.  check_need in witness.c explains the decision. */
     struct witness_use {

@@ -105,7 +105,7 @@ void append_noop(struct raft *r)
     raft_save_entries(r, r->log.last + 1, 0, 1);
     r->update->what |= RAFT_SAVE_NOOP;
     raft_log_append(r, r->term, 1);
-    r->last_noop = r->log.last;
+    r->last_noop_or_config = r->log.last;
     replicate_to_self(r);
     replicate_to_all(r);
 }

@@ -185,8 +185,8 @@ void witness_advance(struct raft *r)
     raft_index mark = 0;
     if (use->is_needed)
         mark = markable;
-    else if (r->last_noop <= r->commit)
-        mark = r->last_noop;
+    else if (r->last_noop_or_config <= r->commit)
+        mark = r->last_noop_or_config;
     /* `mark` is the log index that the witness is asked to acknowledge.  The witness has no log, so
      * it records the message's term as the term of that entry.  Therefore send `mark` only if the
      * entry is from the current term. */

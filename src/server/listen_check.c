@@ -59,7 +59,7 @@ bool server_await_addresses(const struct process *process)
             systemd_status(status);
             memcpy(logged, why, sizeof logged);
         }
-        if (waiting_is_stopped())
+        if (waiting_sleep_or_stop())
             return false;
     }
     if (logged[0] != '\0') {

@@ -93,7 +93,7 @@ static void arm(struct loop *loop)
     uint64_t due = to_libevent_clock(deadline);
     if (due >= loop->armed_ms)
         return;
-    loop->bounds_iteration = loop->woken;
+    loop->timer_is_fallback = loop->woken;
     loop->armed_ms = due;
     loop_event_add_ms(loop->timer, deadline - now);
 }
@@ -107,10 +107,10 @@ static void run(struct loop *loop)
     /* libevent schedules timers from a cached time.  After a long node_run that time is old, and
      * the timer would fire early. */
     event_base_update_cache_time(loop->base);
-    /* If `bounds_iteration` is set, the timer was armed only to make sure that node_run runs soon,
+    /* If `timer_is_fallback` is set, the timer was armed only to make sure that node_run runs soon,
      * and node_run has now run.  Force `arm` to reschedule the timer.  Otherwise it would wake the
      * process needlessly after every request. */
-    if (loop->bounds_iteration)
+    if (loop->timer_is_fallback)
         loop->armed_ms = UINT64_MAX;
     arm(loop);
 }
@@ -130,7 +130,7 @@ static void on_timer(int fd, short what, void *arg)
     (void)fd, (void)what;
     struct loop *loop = arg;
     loop->armed_ms = UINT64_MAX;
-    loop->bounds_iteration = false;
+    loop->timer_is_fallback = false;
     if (loop->node == NULL)
         return;
     if (loop->woken || clock_boot_ms() >= node_deadline(loop->node))

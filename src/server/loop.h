@@ -37,7 +37,7 @@ struct loop {
     uint64_t armed_ms;
     /* True if `timer` is armed to call node_run within a millisecond, in case the event
      * `iteration_end` has not run by then.  False if `timer` is armed for the node's deadline. */
-    bool bounds_iteration;
+    bool timer_is_fallback;
 };
 
 /* Creates the event loop.  Returns false with errno set on failure.  Call loop_fini in either

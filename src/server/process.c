@@ -374,7 +374,7 @@ static int update_raft_address(struct process *process)
  * low. */
 static bool budget_descriptors(struct process *process)
 {
-    uint64_t limit = descriptors_limit();
+    uint64_t limit = descriptors_raise_limit();
     if (process->options.http_plain[0] != '\0' && limit > PROBES_MAX)
         limit -= PROBES_MAX;
     uint32_t wanted = (uint32_t)process->options.connections_max;

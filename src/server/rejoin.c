@@ -52,7 +52,7 @@ int server_after_removal(const struct process *process)
     struct stand_in *stand_in = stand_in_start(&process->options, process->client_tls,
                                                "this node was removed from the cluster");
     log_info("waiting to be stopped; at its next start this node joins as a new member", "");
-    while (!waiting_is_stopped())
+    while (!waiting_sleep_or_stop())
         continue;
     stand_in_stop(stand_in);
     return EXIT_STATUS_OK;

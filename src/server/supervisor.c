@@ -105,7 +105,7 @@ void waiting_begin(void)
     pthread_sigmask(SIG_BLOCK, &stops, NULL);
 }
 
-bool waiting_is_stopped(void)
+bool waiting_sleep_or_stop(void)
 {
     sigset_t stops = stop_signals();
     systemd_watchdog(clock_monotonic_ms());

@@ -22,13 +22,13 @@ void systemd_stopping(uint64_t within_ms);
  * several times a second, from any thread. */
 void systemd_watchdog(uint64_t now_ms);
 
-/* Call this before a loop that polls waiting_is_stopped while the event loop is not running.  The
- * function blocks SIGTERM and SIGINT until waiting_end, so that waiting_is_stopped can detect them.
- * It also makes the process ignore SIGHUP. */
+/* Call this before a loop that polls waiting_sleep_or_stop while the event loop is not running. The
+ * function blocks SIGTERM and SIGINT until waiting_end, so that waiting_sleep_or_stop can detect
+ * them. It also makes the process ignore SIGHUP. */
 void waiting_begin(void);
 /* Feeds systemd's watchdog, and sleeps for up to a second.  Returns true if SIGTERM or SIGINT has
  * arrived. */
-bool waiting_is_stopped(void);
+bool waiting_sleep_or_stop(void);
 void waiting_end(void);
 
 /* Between these two calls, SIGTERM and SIGINT end the process at once with status 0.  Use them

@@ -30,7 +30,7 @@ enum {
     CLIENT_DESCRIPTORS = 6,
     /* An upper bound on the bytes of JSON syntax around a batch, and also on the bytes of JSON
      * syntax that each operation in the batch adds. */
-    JSON_OF_BATCH = 64,
+    JSON_OVERHEAD_MAX = 64,
     JSON_OF_BYTE = 6, /* One byte of a key can take this many bytes in JSON, as in \u0001. */
 };
 
@@ -79,8 +79,8 @@ uint64_t bench_due_before(const struct bench_plan *plan, uint64_t us)
 uint64_t bench_batch_max(const struct bench *bench)
 {
     uint64_t key_bytes = JSON_OF_BYTE * bench->prefix.size + BENCH_KEY_DIGITS;
-    uint64_t operation_bytes = JSON_OF_BATCH + key_bytes + bench->plan.value_size;
-    uint64_t fitting = (REQUEST_SIZE_DEFAULT - JSON_OF_BATCH) / operation_bytes;
+    uint64_t operation_bytes = JSON_OVERHEAD_MAX + key_bytes + bench->plan.value_size;
+    uint64_t fitting = (REQUEST_SIZE_DEFAULT - JSON_OVERHEAD_MAX) / operation_bytes;
     return max_u64(1, min_u64(fitting, BATCH_OPS_ORDINARY));
 }
 
@@ -348,12 +348,12 @@ bool bench_run(struct bench *bench, struct session *session, bench_progress_fn *
                void *arg, struct bench_result *out)
 {
     uint64_t n = bench->plan.clients, needed = n * CLIENT_DESCRIPTORS + DESCRIPTORS_OWN;
-    if (descriptors_limit() < needed)
+    if (descriptors_raise_limit() < needed)
         return print_failure(
             "%s would need %llu file descriptors, but this process is limited to %llu; use "
             "fewer --clients, or raise ulimit -n",
             COUNTED(n, "client"), (unsigned long long)needed,
-            (unsigned long long)descriptors_limit());
+            (unsigned long long)descriptors_raise_limit());
     struct load load = {
         .bench = bench, .mutex = PTHREAD_MUTEX_INITIALIZER, .running = n, .end_us = UINT64_MAX
     };

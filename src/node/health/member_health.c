@@ -47,7 +47,7 @@ static bool is_recent(const struct node *node, const struct peer *peer, uint64_t
  * has appended. */
 static raft_index newest_for(const struct node *node, const struct peer *peer)
 {
-    return peer->witness ? raft_last_noop(node->raft) : raft_last_index(node->raft);
+    return peer->witness ? raft_last_noop_or_config(node->raft) : raft_last_index(node->raft);
 }
 
 enum health health_of(const struct node *node, raft_id id)

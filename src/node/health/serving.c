@@ -16,7 +16,7 @@ enum {
     /* A node reports that it is not ready if it lags so far behind the leader that a linearizable
      * read would time out.  It always tolerates a lag of at least this long, which is the client's
      * default --timeout. */
-    LAG_MAX_MS = 5000,
+    LAG_TOLERATED_MIN_MS = 5000,
     /* A follower learns how up to date its state is from an exchange of up to this many heartbeats
      * with the leader.  The check for lag allows one network timeout for each of them. */
     FRESHNESS_HEARTBEATS = 4,
@@ -73,7 +73,7 @@ static bool is_lagging(const struct node *node)
 {
     if (node_is_witness(node) || has_no_leader(node) || node_is_behind(node))
         return false;
-    uint64_t read_timeout_ms = max_u64(LAG_MAX_MS, node->request_timeout_ms);
+    uint64_t read_timeout_ms = max_u64(LAG_TOLERATED_MIN_MS, node->request_timeout_ms);
     uint64_t exchange_ms = FRESHNESS_HEARTBEATS * raft_network_timeout(node->raft);
     return node->fresh_ms < node_ms_ago(node, read_timeout_ms + exchange_ms);
 }

@@ -87,7 +87,7 @@ static enum err check_majority(const struct node *node, struct plan *plan,
 void plan_append_noop(struct node *node, raft_index proof)
 {
     static const enum raft_kind noop = RAFT_NOOP;
-    raft_index last = raft_last_noop(node->raft);
+    raft_index last = raft_last_noop_or_config(node->raft);
     if (last < proof && node->commit >= last && node->n_log_writes <= 1)
         core_step(node, &(struct raft_event){ .type = RAFT_PROPOSE, .propose = { &noop, 1 } },
                   NULL);

@@ -54,7 +54,7 @@ void promise_save_again(struct node *node)
         save(node, node->promise->longest_ms);
 }
 
-void promise_expire(struct node *node, uint64_t now_ms)
+void promise_update_longest(struct node *node, uint64_t now_ms)
 {
     uint32_t wanted = node->config.election_min_ms;
     bool old_promises_ended = now_ms >= node->promise->started_ms + node->promise->longest_ms;

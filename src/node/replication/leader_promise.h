@@ -18,7 +18,7 @@ uint32_t promise_longest_ms(const struct node *node);
 /* Saves the configured minimum election timeout to disk as the new value of promise_longest_ms, if
  * the two differ.  A higher value is saved at once.  A lower value is saved only after the promises
  * that this node made before its restart have expired. */
-void promise_expire(struct node *node, uint64_t now_ms);
+void promise_update_longest(struct node *node, uint64_t now_ms);
 /* Rewrites the stored value of promise_longest_ms without changing it, unless such a write is
  * already pending.  probation.c needs this harmless write to measure the speed of an otherwise idle
  * disk. */

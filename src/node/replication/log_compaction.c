@@ -27,7 +27,8 @@
 
 enum {
     STEP_ENTRIES = 512, /* One write of the log drops at most this many entries. */
-    KEEP_PART = 4, /* Entries kept for lagging followers may fill 1/KEEP_PART of the log's space. */
+    KEEP_DIVISOR =
+        4, /* Entries kept for lagging followers may fill 1/KEEP_DIVISOR of the log's space. */
     /* While a snapshot is being sent, the log keeps the entries that follow the snapshot, up to a
      * size limit.  The limit is the larger of these two values:
      *   FETCH_KEEPS    * the bytes that the log normally keeps
@@ -124,7 +125,7 @@ static void move_goal(struct node *node)
     uint64_t entries = raft_last_index(node->raft) - c->base;
     uint64_t entry_bytes = entries < ENTRIES_FOR_A_MEAN ? 0 : sample->log.used_bytes / entries;
     uint64_t capacity = sample->log.used_bytes + sample->log_free_bytes;
-    uint64_t keep_bytes = min_u64(node->config.log_keep_bytes, capacity / KEEP_PART);
+    uint64_t keep_bytes = min_u64(node->config.log_keep_bytes, capacity / KEEP_DIVISOR);
     uint64_t keep = node->config.log_keep;
     uint64_t step = 1;
     raft_index goal = durable;

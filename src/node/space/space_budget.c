@@ -192,11 +192,11 @@ enum {
     /* Applying log entries must leave this many of the state file's spare pages unused.  The margin
      * is needed because the state machine can stop only between operations, and so may change a few
      * more rows than its budget allows. */
-    ENTRY_LEAVES_PAGES = STATE_RESERVE_PAGES / 2,
+    ENTRY_MARGIN_PAGES = STATE_RESERVE_PAGES / 2,
     /* The state's file has STATE_RESERVE_PAGES spare pages.  Deleting compacted history must leave
      * this many of them unused.  Applying entries must leave more, so that the deletion, which
      * frees space, can continue when entries no longer fit. */
-    SWEEP_LEAVES_PAGES = STATE_RESERVE_PAGES / 4,
+    SWEEP_MARGIN_PAGES = STATE_RESERVE_PAGES / 4,
     /* The most pages that a flush can write for each page in use.  At worst, it copies the page and
      * splits the copy in two. */
     PAGES_AFTER_SPLIT = 2,
@@ -220,7 +220,7 @@ uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_b
      * once they have added `chargeable_bytes` more bytes, so the entry's values need at most that
      * much space. */
     uint64_t values = min_u64(entry_bytes, buffer->chargeable_bytes);
-    uint64_t left_pages = entry_bytes > 0 ? ENTRY_LEAVES_PAGES : SWEEP_LEAVES_PAGES;
+    uint64_t left_pages = entry_bytes > 0 ? ENTRY_MARGIN_PAGES : SWEEP_MARGIN_PAGES;
     uint64_t spare = excess(flushable_bytes, buffered + values + pages(&state->space, left_pages));
     return spare / pages(&state->space, STATE_ROW_REWRITE_PAGES);
 }

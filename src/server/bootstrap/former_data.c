@@ -158,7 +158,7 @@ static enum evidence judge_node(const struct stored_node *node, const struct nod
 /* Records that `path` may hold this node's earlier data.  `trace` says how strong the evidence is.
  * Returns false, and records nothing, if the search has already found evidence that is at least as
  * strong. */
-static bool note_trace(struct search *search, enum evidence trace, const char *path)
+static bool note_evidence(struct search *search, enum evidence trace, const char *path)
 {
     if (trace <= search->trace)
         return false;
@@ -170,7 +170,7 @@ static bool note_trace(struct search *search, enum evidence trace, const char *p
 static void examine_node(struct search *search, const char *path)
 {
     struct stored_node node = read_stored_node(path);
-    if (note_trace(search, judge_node(&node, search->config), path))
+    if (note_evidence(search, judge_node(&node, search->config), path))
         search->node = node;
 }
 
@@ -213,11 +213,11 @@ static bool is_handled_by_storage(const char *name)
 static void examine_own_entry(struct search *search, const char *path, const char *name)
 {
     if (strcmp(name, RESTORING_FILE) == 0)
-        note_trace(search, EVIDENCE_UNFINISHED_RESTORE, path);
+        note_evidence(search, EVIDENCE_UNFINISHED_RESTORE, path);
     else if (strcmp(name, JOINING_FILE) == 0)
-        note_trace(search, EVIDENCE_UNFINISHED_JOIN, path);
+        note_evidence(search, EVIDENCE_UNFINISHED_JOIN, path);
     else if (!is_handled_by_storage(name) && (has_file(path, "data.mdb") || has_log_or_state(path)))
-        note_trace(search, EVIDENCE_LEFTOVER, path);
+        note_evidence(search, EVIDENCE_LEFTOVER, path);
 }
 
 /* Looks for this node's old data in `path`, which is the entry `name` of --data-dir.  That entry
@@ -248,7 +248,7 @@ static void examine_renamed_data_dir(struct search *search, const char *path, co
 static void examine_for_etcd(struct search *search, const char *path)
 {
     if (has_file(path, "member/snap/db"))
-        note_trace(search, EVIDENCE_ETCD, path);
+        note_evidence(search, EVIDENCE_ETCD, path);
 }
 
 static void search_all(struct search *search)
@@ -260,7 +260,7 @@ static void search_all(struct search *search)
     examine_for_etcd(search, data_dir);
     examine_for_etcd(search, search->own_path);
     if (has_log_or_state(data_dir) || has_file(data_dir, RESTORING_FILE))
-        note_trace(search, EVIDENCE_DATA_DIR_IS_NODE, data_dir);
+        note_evidence(search, EVIDENCE_DATA_DIR_IS_NODE, data_dir);
     /* Find the parent with dirname.  Appending "/.." would fail if --data-dir does not exist
      * yet. */
     snprintf(parent, sizeof parent, "%s", data_dir);
@@ -360,7 +360,7 @@ enum err former_data_check(const struct options *options, const struct node_conf
     if (options->storage == STORAGE_LMDB)
         search_all(&search);
     else if (read_stored_node(search.own_path).has_data)
-        note_trace(&search, EVIDENCE_IGNORED_DIRECTORY, search.own_path);
+        note_evidence(&search, EVIDENCE_IGNORED_DIRECTORY, search.own_path);
     if (search.trace == EVIDENCE_NONE)
         return OK;
     explain(&search, why);

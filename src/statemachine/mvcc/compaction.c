@@ -324,8 +324,8 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
      * an estimate. */
     if (change.replaces && change.previous.revision < mvcc->horizon)
         queue(mvcc, change.previous, walk->row.size, false);
-    bool goes_itself = change.version == 0 && change.at.revision < mvcc->horizon;
-    if (goes_itself)
+    bool is_obsolete_tombstone = change.version == 0 && change.at.revision < mvcc->horizon;
+    if (is_obsolete_tombstone)
         queue(mvcc, change.at, walk->row.size, true);
     if (change_row_is_indexed(&change)) {
         work_spend(work, WORK_SWEEP + change.key.size / WORK_BUFFER_BYTES);

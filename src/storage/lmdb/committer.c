@@ -194,7 +194,7 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
  * The count comes from our own wrapper of fdatasync.  A count of 0 proves nothing, because LMDB
  * might be bypassing the wrapper.  In that case, this function makes LMDB call fdatasync, and
  * checks that the call is counted. */
-static bool no_flush_has_begun(MDB_env *env, uint64_t count_before)
+static bool no_fdatasync_has_begun(MDB_env *env, uint64_t count_before)
 {
     if (paced_flush_count() != count_before)
         return false;
@@ -211,7 +211,7 @@ static bool may_be_retried(MDB_env *env, const struct lmdb_txn *txn, uint64_t fl
         return true;
     if (!lmdb_is_disk_full(txn->code))
         return false;
-    return !txn->committing || no_flush_has_begun(env, flushes_before);
+    return !txn->committing || no_fdatasync_has_begun(env, flushes_before);
 }
 
 /* Builds the transaction, tries to commit it, and returns it with its error code.  Ends the process

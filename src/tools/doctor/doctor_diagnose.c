@@ -399,7 +399,7 @@ static void check_member(struct report *report, const struct observed_cluster *c
     const char *name = member_label(member);
     char advice[2 * ADDRESS_MAX + 300];
     const char *at = member->http_addr[0] != '\0' ? member->http_addr : member->raft_addr;
-    if (node != NULL && doctor_rejects_leader(cluster, node)) {
+    if (node != NULL && doctor_node_differs_from_leader(cluster, node)) {
         doctor_report_rejection(report, node);
         return;
     }
@@ -577,7 +577,7 @@ static void check_leader(struct report *report, const struct observed_cluster *c
     for (uint32_t i = 0; leader != NULL && i < cluster->n_nodes; i++) {
         const struct observed_node *node = &cluster->nodes[i];
         if (!doctor_in_cluster(cluster, node) || node == leader ||
-            doctor_rejects_leader(cluster, node))
+            doctor_node_differs_from_leader(cluster, node))
             continue;
         if (strcmp(node->state, "leader") == 0)
             problem(report, node_label(node), "check the network between the nodes",

@@ -88,7 +88,7 @@ static void check_alarms(struct report *report, const struct observed_cluster *c
             continue; /* doctor_check_split_alarms reports this alarm. */
         if (strcmp(alarm, "auth_open") == 0 && node->auth.is_optional)
             continue; /* check_optional reports that authentication is optional. */
-        if (strcmp(alarm, "state_undecided") == 0 && doctor_rejects_leader(cluster, node))
+        if (strcmp(alarm, "state_undecided") == 0 && doctor_node_differs_from_leader(cluster, node))
             continue; /* doctor_report_rejection reports this case with specific advice. */
         for (size_t i = 0; i < sizeof known / sizeof known[0]; i++)
             if (strcmp(alarm, known[i].alarm) == 0) {

@@ -154,7 +154,8 @@ void doctor_check_split_alarms(struct report *report, const struct observed_clus
         report_other(report, new);
 }
 
-bool doctor_rejects_leader(const struct observed_cluster *cluster, const struct observed_node *node)
+bool doctor_node_differs_from_leader(const struct observed_cluster *cluster,
+                                     const struct observed_node *node)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++) {
         const struct observed_node *other = &cluster->nodes[i];

@@ -27,10 +27,10 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
 
 /* Returns true if the node has found that its data differs from the leader's (the alarm
  * `state_undecided`), but the leader has not raised that alarm and still serves clients. */
-bool doctor_rejects_leader(const struct observed_cluster *cluster,
-                           const struct observed_node *node);
-/* Reports that the node's data differs from the leader's.  Call this only if doctor_rejects_leader
- * is true for the node. */
+bool doctor_node_differs_from_leader(const struct observed_cluster *cluster,
+                                     const struct observed_node *node);
+/* Reports that the node's data differs from the leader's.  Call this only if
+ * doctor_node_differs_from_leader is true for the node. */
 void doctor_report_rejection(struct report *report, const struct observed_node *node);
 
 #endif

@@ -539,7 +539,7 @@ static bool converged(const struct core_world *w)
     for (uint32_t i = 0; i < w->n; i++) {
         const struct core_node *n = w->node[i];
         bool has_all = n->config.witness
-                           ? core_has_mark(n, raft_last_noop(l->raft), l->update.term)
+                           ? core_has_mark(n, raft_last_noop_or_config(l->raft), l->update.term)
                            : n->update.commit == l->log.last && n->disk.last == l->log.last;
         if (is_healthy(w, i) && core_is_member(members, n->id) &&
             (n->update.term != l->update.term || n->update.leader != l->id || !has_all))
