@@ -2,6 +2,7 @@
  * columns on a terminal, and lines of JSON otherwise.  Once the watch has connected, it waits out
  * any outage of the cluster and then resumes. */
 #include "client_flags.h"
+#include "closed_pipe.h"
 #include "commands.h"
 #include "kv_commands.h"
 #include "output.h"
@@ -103,7 +104,10 @@ int client_watch(struct session *session, int argc, char **argv)
     else
         watch.prefix = range.prefix;
     watch.match = range.match;
+    struct closed_pipe_guard guard;
+    closed_pipe_guard_begin(&guard);
     struct holdfast_result *result = watch_on(session, &watch);
+    closed_pipe_guard_end(&guard);
     if (result->error == HOLDFAST_COMPACTED && !watch.initial)
         return client_fail_with(session, result,
                                 "start from the current keys with --initial, or from a retained "

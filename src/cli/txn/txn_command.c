@@ -97,11 +97,25 @@ static void print_txn(const struct client_flags *flags, const struct holdfast_re
     print_ops(flags, result);
 }
 
-/* Prints the result, and returns the exit status.  A transaction whose comparisons did not hold
- * exits with 1, so that a script can write: if holdfast txn ...; then ... */
+/* Returns true if the request had pops, and none of them found a job. */
+static bool popped_nothing(const struct holdfast_result *result)
+{
+    bool has_pops = false;
+    for (size_t i = 0; i < result->n_ops; i++) {
+        if (result->ops[i].type == HOLDFAST_OP_POP && result->ops[i].ok)
+            return false;
+        has_pops |= result->ops[i].type == HOLDFAST_OP_POP;
+    }
+    return has_pops;
+}
+
+/* Prints the result, and returns the exit status.  The status is 1 if a transaction's comparisons
+ * did not hold, or if no pop found a job.  So a script can write `if holdfast txn ...` and
+ * `while holdfast batch pop ...`. */
 static int show(struct session *session, bool is_txn, struct holdfast_result *result)
 {
-    bool failed = is_txn && result->error == HOLDFAST_OK && !result->succeeded;
+    bool failed =
+        result->error == HOLDFAST_OK && ((is_txn && !result->succeeded) || popped_nothing(result));
     int status = client_show(session, result, is_txn ? print_txn : print_ops);
     return failed ? COMMAND_NOT_FOUND : status;
 }
@@ -218,6 +232,38 @@ static int run_file(struct session *session, struct operations *all, const char 
     return status;
 }
 
+/* ---- arguments */
+
+static bool is_dash(struct holdfast_bytes value)
+{
+    return value.size == 1 && *(const char *)value.data == '-';
+}
+
+/* Sends the operations in the command's arguments.  As in `holdfast put`, the value "-" stands for
+ * standard input.  Returns the exit status. */
+static int run_arguments(struct session *session, struct operations *all, int argc, char **argv)
+{
+    struct holdfast_bytes *value = NULL;
+    if (!operations_add(all, argc, argv, false))
+        return COMMAND_USAGE;
+    for (size_t i = 0; i < all->n[THEN] + all->n[ELSE]; i++) {
+        if (!is_dash(all->ops[i].value))
+            continue;
+        if (value != NULL)
+            return usage_error("only one value can be \"-\", which stands for standard input");
+        value = &all->ops[i].value;
+    }
+    if (value == NULL)
+        return send_all(session, all);
+    if (session->in_shell)
+        return usage_error("in the shell a value cannot come from standard input; quote it");
+    char *input = client_read_all(stdin, "standard input", HOLDFAST_VALUE_MAX, &value->size);
+    value->data = input;
+    int status = input != NULL ? send_all(session, all) : COMMAND_USAGE;
+    free(input);
+    return status;
+}
+
 /* ---- the commands */
 
 static int run(struct session *session, bool is_txn, int argc, char **argv)
@@ -233,7 +279,7 @@ static int run(struct session *session, bool is_txn, int argc, char **argv)
     if (path != NULL)
         status = run_file(session, all, path);
     else if (argc > 1 || (argc == 1 && strcmp(argv[0], "-") != 0))
-        status = operations_add(all, argc, argv, false) ? send_all(session, all) : COMMAND_USAGE;
+        status = run_arguments(session, all, argc, argv);
     else if (session->in_shell)
         status = run_shell(session, all);
     else
