@@ -4,8 +4,10 @@
     jobs.py submit SECONDS...       each job sleeps for so long
     jobs.py work NAME [TTL]
 
-A job usually takes three log entries: to append, claim and finish it. A claim is a key bound to the
-worker's lease. If the worker dies, the claim ends and another worker runs the job again.
+A job usually takes four log entries: to append it, claim it, count the attempt, and finish it. A
+claim is a key bound to the worker's lease. The library renews the lease, so the claim lasts however
+long the job takes. If the worker dies, the claim ends and another worker runs the job again. After
+three attempts the job moves to jobs/failed/, so a job that kills its workers cannot stop the queue.
 """
 import sys
 import time
@@ -14,14 +16,25 @@ import holdfast
 from holdfast import op
 
 WAITING, CLAIMS, DONE = "jobs/waiting/", "jobs/claims/", "jobs/done/"
+ATTEMPTS, FAILED = "jobs/attempts/", "jobs/failed/"
+ATTEMPTS_MAX = 3
 
 
 def run(db: holdfast.Client, name: str, job: holdfast.Result) -> None:
     number = job.key.removeprefix(WAITING)
+    still_claimed = [op.compare(job.claim, revision=job.claim_revision)]
+    remove = [op.delete(job.key), op.delete(job.claim), op.delete(ATTEMPTS + number)]
+    # Count the attempt first, because a worker that dies cannot count it afterwards.
+    counted = db.txn(still_claimed, [op.add(ATTEMPTS + number)])
+    if not counted:
+        return
+    if int(counted.results[0].text) > ATTEMPTS_MAX:
+        if db.txn(still_claimed, [op.put(FAILED + number, job.value or b""), *remove]):
+            print(f"set aside {number}", flush=True)
+        return
     print(f"claimed {number}", flush=True)
     time.sleep(float(job.text))
-    recorded = db.txn([op.compare(job.claim, revision=job.claim_revision)],
-                      [op.put(DONE + number, name), op.delete(job.key), op.delete(job.claim)])
+    recorded = db.txn(still_claimed, [op.put(DONE + number, name), *remove])
     print("finished" if recorded else "lost", number, flush=True)
 
 

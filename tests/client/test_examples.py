@@ -69,7 +69,19 @@ class Examples(SharedCluster):
         self.assertEqual(len(claims), len(set(claims)))
         self.assertIn("claimed " + number, claims)
 
-    def test_a_job_takes_three_log_entries(self):
+    def test_the_jobs_example_sets_aside_a_job_that_kills_its_workers(self):
+        self.addCleanup(self.db.delete_prefix, "jobs/")
+        self.db.delete_prefix("jobs/")
+        self.db.batch([holdfast.op.append("jobs/waiting/", text) for text in ("not a number", "0")])
+        for _ in range(3):
+            self.assertEqual(self.launch("jobs.py", "work", "doomed", TTL).wait(), 1)
+        worker = self.launch("jobs.py", "work", "survivor", TTL)
+        wait_for("the queue is empty", lambda: self.db.count("jobs/waiting/") == 0, 120)
+        worker.end()
+        self.assertEqual([(item.key.split("/")[1], item.text) for item in self.db.list("jobs/")],
+                         [("done", "survivor"), ("failed", "not a number")])
+
+    def test_a_job_takes_four_log_entries(self):
         jobs, workers = 100, "abc"
         with Cluster(1) as cluster, cluster.client() as db: # without elections, or the leases of other tests
             node = cluster.wait_ready()
@@ -82,7 +94,7 @@ class Examples(SharedCluster):
             wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs, 120)
             entries = wait_for("the node answers", node.status)["applied_index"] - before
         print(f"{jobs} jobs and {len(workers)} workers took {entries} log entries")
-        self.assertLess(entries, 3.5 * jobs) # each worker also has a lease, and a last pop that finds nothing
+        self.assertLess(entries, 4.5 * jobs) # each worker also has a lease, and a last pop that finds nothing
 
     def test_the_semaphore_example_passes_on_the_slot_of_a_dead_holder(self):
         holders = [self.launch("semaphore.py", "printers", "2", "3600", "600") for _ in range(2)]
