@@ -18,6 +18,8 @@ from rows import ROWS
 def measure(args, rows, made):
     turns = {row.name: dict(made) for row in rows}
     for row in rows:
+        if not row.compare_with_etcd:
+            turns[row.name].pop("etcd", None)
         if row.compare_with_echo and args.limits:
             turns[row.name]["echo"] = lambda _: Echo(args.directory, args.limits)
     results = {row.name: {name: [] for name in turns[row.name]} for row in rows}

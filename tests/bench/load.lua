@@ -2,6 +2,7 @@
 --
 -- TARGET: holdfast or etcd (its JSON gateway).  LOAD: put, get, stale, mix (nine gets, one put),
 -- batch (of 100 sets) or txn (a put if the key exists, else a get).  SIZE: of a value in bytes; KEYS: how many there are;
+-- The load "jobs" appends, claims and finishes jobs, with one request for each of the three.
 -- PREFIX: a format for their names; REQUESTS: how many different ones there are.
 --
 -- The requests are made before the load begins, and then taken in turn: wrk has one thread, which must
@@ -106,6 +107,31 @@ end
 request = function()
    last = last % #requests + 1
    return requests[last]
+end
+
+-- The request that finishes a job depends on the response to its pop, so it cannot be made in advance.
+if load == "jobs" then
+   local function post(path, body) return wrk.format("POST", path, json, body) end
+   local finishes, append, pop, appends_next = {}, nil, nil, false
+
+   function init(args)
+      append = post("/batch", '{"operations":[{"type":"append","prefix":"jobs/","value":"' .. value .. '"}]}')
+      pop = post("/batch", '{"operations":[{"type":"pop","prefix":"jobs/","to":"running/","ttl":"1h"}]}')
+   end
+
+   function request()
+      if #finishes > 0 then return table.remove(finishes) end
+      appends_next = not appends_next
+      return appends_next and append or pop
+   end
+
+   function response(status, headers, body)
+      local claim, revision = body:match('"claim":"(.-)","claim_revision":(%d+)')
+      if not claim then return end
+      finishes[#finishes + 1] = post("/txn", string.format(
+         '{"if":[{"key":"%s","revision":%s}],"then":[{"type":"delete","key":"%s"},{"type":"delete","key":"%s"}]}',
+         claim, revision, body:match('"key":"(.-)"'), claim))
+   end
 end
 
 function done(summary, latency, requests)

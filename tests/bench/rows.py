@@ -7,14 +7,19 @@ KEYS = 10000
 
 
 class Row:
+    compare_with_etcd = True
+
     def __init__(self, name, load, connections, size=256, at="leader", sets=1, compare_with_echo=False):
         self.name, self.load, self.connections, self.size = name, load, connections, size
         self.at, self.sets, self.compare_with_echo = at, sets, compare_with_echo
 
-    def measure(self, cluster, seconds):
-        """One run: numbers by name."""
+    def prepare(self, cluster):
         if self.load != "put" and cluster.dialect in BATCHES:
             fill(cluster)
+
+    def measure(self, cluster, seconds):
+        """One run: numbers by name."""
+        self.prepare(cluster)
         leader = cluster.await_leader()
         target = leader if self.at == "leader" else (leader + 1) % len(cluster.urls)
         lease = grant(cluster, cluster.urls[leader]) if self.load == "keepalive" else ""
@@ -27,6 +32,32 @@ class Row:
         if loop is not None:
             result["loop_us"] = (cluster.loop_cpu_us(leader) - loop) * per_request
         result["rate"] *= self.sets
+        return result
+
+
+class Jobs(Row):
+    """Jobs through a queue, while `claims` other jobs stay claimed.  The rate and the processor time are per job, which
+    takes three requests.  The latencies are per request."""
+    compare_with_etcd = False # etcd has no queue operations
+
+    def __init__(self, name, connections, claims):
+        super().__init__(name, "jobs", connections)
+        self.claims = claims
+
+    def prepare(self, cluster):
+        url = cluster.urls[cluster.await_leader()] + "/batch"
+        append = {"type": "append", "prefix": "jobs/", "value": "v" * self.size}
+        claim = {"type": "pop", "prefix": "jobs/", "to": "running/", "ttl": "1h"}
+        for first in range(0, self.claims, 100):
+            n = min(100, self.claims - first)
+            post_json(url, {"operations": [append] * n + [claim] * n})
+        post_json(url, {"operations": [append] * 1000}) # so that every pop finds a job
+
+    def measure(self, cluster, seconds):
+        result = super().measure(cluster, seconds)
+        result["rate"] /= 3
+        result["cpu_ms"] *= 3
+        result["loop_us"] *= 3
         return result
 
 
@@ -62,7 +93,7 @@ BATCHES = {"holdfast": ("/batch", holdfast_batch), "etcd": ("/v3/kv/txn", etcd_b
 
 class FailOver:
     """The leader is killed: how long until a write is accepted again, by whichever node."""
-    name, at, compare_with_echo = "fail-over", "", False
+    name, at, compare_with_echo, compare_with_etcd = "fail-over", "", False, True
 
     def measure(self, cluster, seconds):
         took = []
@@ -104,10 +135,12 @@ ROWS = [
     *(Row(f"txn-{n}", "txn", n) for n in (1, 64)),
     *(Row(f"keepalive-{n}", "keepalive", n) for n in (1, 64)),
     Row("put-64KiB-16", "put", 16, size=65536),
+    *(Jobs(f"jobs-claimed-{claims}", 64, claims) for claims in (10, 5000)),
     FailOver(),
 ]
 
 TITLES = {
+    "jobs-claimed": "jobs through a queue with {} open claims, 64 (jobs/s)",
     "keepalive": "keepalive of a lease, {}",
     "put": "PUT 256 B, {}", "get-leader": "GET linearizable, leader, {}",
     "get-follower": "GET linearizable, follower, {}", "get-stale": "GET stale, {}", "mix": "90 % GET, 10 % PUT, {}",

@@ -37,7 +37,7 @@ class Bench(unittest.TestCase):
 
     def test_every_benchmark_workload_reports_a_result(self):
         file = os.path.join(self.directory, "all.json")
-        table = self.check(run("bench.py", *self.flags, "--rows", "put-10,get-follower-1,mix-64,batch-1,fail-over",
+        table = self.check(run("bench.py", *self.flags, "--rows", "put-10,get-follower-1,mix-64,batch-1,jobs-claimed-10,fail-over",
                                "--json", file))
         self.assertIn("batches of 100 sets, 1", table)
         with open(file, encoding="utf-8") as text:
