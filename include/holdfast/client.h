@@ -529,7 +529,7 @@ struct holdfast_op_extras {
     /* The bounds of the sum for HOLDFAST_OP_ADD_WITHIN, as decimal text.  NULL means no bound. */
     const char *min, *max;
     /* If `to` is set, HOLDFAST_OP_POP marks the queue's item as taken instead of deleting it.  The
-     * marker is a key with the item's name under the prefix `to`.  Later pops skip the item while
+     * marker's key consists of `to` and of the item's whole key.  Later pops skip the item while
      * the marker exists.  The operation must also have `ttl_ms` or `lease`, so that the marker
      * expires. */
     struct holdfast_bytes to;

@@ -35,11 +35,12 @@ enum kv_op_type {
     KV_IMPORT = 8,
     /* Adds an item to a queue, which is a set of keys with a common prefix.  The field `key` holds
      * that prefix.  The item's key is the prefix, followed by the transaction's revision and by
-     * this operation's index in the transaction. */
+     * this operation's index in the transaction.  If necessary, padding after the prefix makes the
+     * key sort after all other keys of the queue. */
     KV_APPEND = 9,
     /* Takes an item from a queue: deletes and returns the first key with the prefix in `key`.  If
      * `to` is set, the item is not deleted.  Instead, the operation marks the item as taken, by
-     * creating a key with a lease under the prefix `to`. */
+     * creating a key with a lease: `to`, followed by the item's whole key. */
     KV_POP = 10,
     /* Restarts a key's expiry, so that the key expires after `ttl_ms`.  This creates no new
      * revision. */

@@ -38,6 +38,11 @@ enum {
     /* A batch with more operations than this is treated as expensive: the leader queues such
      * writes and paces them, so that they do not hold up other writes. */
     BATCH_OPS_ORDINARY = 1024,
+    /* Up to this many operations, a batch counts as only moderately expensive. */
+    BATCH_OPS_MODERATE = 4 * 1024,
+    /* The most moderately expensive writes that the leader proposes together.  Together they may
+     * read about as much as one write at the limit PROGRAM_READ_MAX. */
+    MODERATE_GROUP_MAX = 32,
     /* The maximum total size of the data that the gets and lists of one batch may return. */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024,
     /* A batch or transaction is encoded as a list of operations, called a program.  A transaction's
@@ -74,8 +79,10 @@ enum {
      * write. */
     IDEMPOTENCY_KEYS_MAX = 256 * 1024,
     /* The total size of the stored idempotency keys and their results.  The last result that is
-     * stored may take the total above this limit. */
+     * stored may take the total above this limit.  The limit applies twice: to the results that
+     * return more than IDEMPOTENCY_SMALL_DATA_MAX bytes of keys and values, and to all others. */
     IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024,
+    IDEMPOTENCY_SMALL_DATA_MAX = 1024,
     IDEMPOTENCY_WINDOW_MAX_MS = 7 * 24 * 3600 * 1000,
 
     /* ---- watches */

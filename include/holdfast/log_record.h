@@ -22,11 +22,13 @@ enum {
 
 /* How expensive a log entry is allowed to be when it is applied.  A write is first proposed as
  * NOT_EXPENSIVE.  If it exceeds the limits of that class, it changes nothing, and the leader
- * proposes it again in one of the expensive classes.  The leader pauses between expensive entries
- * (docs/internals/WORK.md). */
+ * proposes it again as MODERATELY_EXPENSIVE, and then if necessary in one of the other classes.
+ * The leader pauses between such entries (docs/internals/WORK.md). */
 enum write_cost {
     EXPENSIVE_READS,   /* The entry may read as much as any transaction is allowed to. */
-    EXPENSIVE_RESULTS, /* The entry reads few keys, but may return many bytes. */
+    EXPENSIVE_RESULTS, /* The entry reads moderately, but may return many bytes. */
+    /* The entry's limits are low enough that several such entries can share one commit. */
+    MODERATELY_EXPENSIVE,
     NOT_EXPENSIVE,
 };
 

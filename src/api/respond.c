@@ -552,11 +552,6 @@ static void fail_result(struct call *call)
                     "put the key again with a ttl; if the key is bound to a shared lease, "
                     "renew that lease with a keepalive",
                     "%skey %s has no time to live of its own", where, problem_quote(op->key).text);
-    } else if (result->err == ERR_CONDITION_FAILED && op != NULL && op->type == KV_APPEND) {
-        problem_set(
-            &problem, result->err,
-            "try again after any other write, and create keys under this prefix only with append",
-            "%sthe next key in the sequence exists already", where);
     } else if (result->err == ERR_CONDITION_FAILED && op != NULL) {
         struct problem_quote quote = problem_quote(op->key);
         unsigned long long now = result->failed_revision;

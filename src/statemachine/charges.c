@@ -243,6 +243,8 @@ static enum err check_result(struct statemachine *sm, size_t size, uint64_t over
  * all, charges_end checks again with a smaller margin. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes)
 {
+    if (!idempotency_can_store(sm, value_bytes))
+        return ERR_IDEMPOTENCY_FULL;
     return check_result(sm, result_size_max(ops, value_bytes), delete_overdraft(sm));
 }
 

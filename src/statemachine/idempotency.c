@@ -6,6 +6,9 @@
  * or its client acknowledges it.  A result is never evicted to make room.  New commands are refused
  * instead.
  *
+ * A few hundred pops of large jobs can return 64 MiB.  So results with much data have a budget of
+ * their own.  When that budget is used up, only writes that would return much data are refused.
+ *
  * Windows are measured by a replicated clock.  The clock advances by the difference between the
  * time stamps of log entries, but only between entries of the same term.  So results do not expire
  * early if a new leader's wall clock is an hour ahead.
@@ -19,10 +22,12 @@
 #include "mvcc/work.h"
 #include "statemachine_private.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/budget.h>
 #include <holdfast/command_header.h>
 #include <holdfast/command_idempotency.h>
+#include <holdfast/command_program.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
@@ -39,6 +44,7 @@ struct saved_result {
     RB_ENTRY(saved_result) by_key, by_end;
     uint64_t owner, end_ms;
     struct blob *row;
+    bool has_much_data; /* True if the result counts against `data_bytes` instead of `bytes`. */
     uint8_t key_size;
     unsigned char key[IDEMPOTENCY_ROW_KEY_MAX];
 };
@@ -51,7 +57,7 @@ struct saved_results {
     uint64_t n;
     /* The total size of the rows that store the saved results, including the rows' keys. */
     uint64_t stored_bytes;
-    struct budget keys, bytes;
+    struct budget keys, bytes, data_bytes;
     bool has_clock;
     struct idempotency_clock clock;
 };
@@ -132,9 +138,26 @@ static struct idempotency_row row_of(const struct saved_result *saved_result)
     return row;
 }
 
-static struct saved_result *saved_result_new(const struct idempotency_row *row)
+/* The keys that a revert lists do not count, so that pops cannot cause an undo to be refused. */
+static bool has_much_data(const struct command_result *result)
+{
+    size_t bytes = 0;
+    for (uint32_t i = 0; i < result->n; i++)
+        bytes += result->results[i].type != KV_REVERT ? result->results[i].value.size : 0;
+    return bytes > IDEMPOTENCY_SMALL_DATA_MAX;
+}
+
+static struct budget *budget_of(struct saved_results *all, const struct saved_result *saved_result)
+{
+    return saved_result->has_much_data ? &all->data_bytes : &all->bytes;
+}
+
+/* `result` is the decoded form of row->result. */
+static struct saved_result *saved_result_new(const struct idempotency_row *row,
+                                             const struct command_result *result)
 {
     struct saved_result *saved_result = memory_new(sizeof *saved_result);
+    saved_result->has_much_data = has_much_data(result);
     saved_result->key_size =
         (uint8_t)idempotency_row_key(row->owner, row->key, saved_result->key).size;
     saved_result->owner = row->owner;
@@ -148,7 +171,7 @@ static void keep(struct saved_results *all, struct saved_result *saved_result)
     RB_INSERT(results_by_key, &all->by_key, saved_result);
     RB_INSERT(results_by_end, &all->by_end, saved_result);
     budget_add(&all->keys, CLIENT_IDENTITY | saved_result->owner, 1);
-    budget_add(&all->bytes, CLIENT_IDENTITY | saved_result->owner,
+    budget_add(budget_of(all, saved_result), CLIENT_IDENTITY | saved_result->owner,
                (int64_t)saved_result->row->size);
     all->n++;
     all->stored_bytes += saved_result->key_size + saved_result->row->size;
@@ -159,7 +182,7 @@ static void forget(struct saved_results *all, struct saved_result *saved_result)
     RB_REMOVE(results_by_key, &all->by_key, saved_result);
     RB_REMOVE(results_by_end, &all->by_end, saved_result);
     budget_add(&all->keys, CLIENT_IDENTITY | saved_result->owner, -1);
-    budget_add(&all->bytes, CLIENT_IDENTITY | saved_result->owner,
+    budget_add(budget_of(all, saved_result), CLIENT_IDENTITY | saved_result->owner,
                -(int64_t)saved_result->row->size);
     all->n--;
     all->stored_bytes -= saved_result->key_size + saved_result->row->size;
@@ -188,17 +211,16 @@ static void drop(struct statemachine *sm, struct saved_result *saved_result)
 
 /* ---- before a command */
 
-/* Returns true if `entry` was proposed as an ordinary (cheap) write, but `stored_result` is too
- * large for an ordinary write.
+/* Returns true if `stored_result` is too large for an entry of the class `cost`.
  *
- * `entry` retries an earlier write, and `stored_result` is that write's result.  A retry may be
+ * `command` retries an earlier write, and `stored_result` is that write's result.  A retry may be
  * small and still return a result of megabytes.  That is as expensive as the original request, so
- * the leader must propose the retry again through its queue for expensive writes. */
-static bool is_too_large_for(const struct record *entry, const struct command *command,
+ * the leader must propose the retry again through one of its queues for expensive writes. */
+static bool is_too_large_for(enum write_cost cost, const struct command *command,
                              struct slice stored_result)
 {
-    size_t ordinary_max = INLINE_BYTES_MAX + (1 + (size_t)command->n) * RESULT_HEAD_BYTES;
-    return entry->cost == NOT_EXPENSIVE && stored_result.size > ordinary_max;
+    size_t headers = (1 + (size_t)command->n) * RESULT_HEAD_BYTES;
+    return returns_too_much(cost, excess(stored_result.size, headers));
 }
 
 static void replay(struct statemachine *sm, struct saved_result *saved_result,
@@ -208,9 +230,10 @@ static void replay(struct statemachine *sm, struct saved_result *saved_result,
     struct idempotency_row row = row_of(saved_result);
     struct command_result first;
     bool is_same_request = row.fingerprint == command->idempotency.fingerprint;
-    if (is_same_request && is_too_large_for(entry, command, row.result)) {
+    if (is_same_request && is_too_large_for(entry->cost, command, row.result)) {
+        bool is_moderate = !is_too_large_for(MODERATELY_EXPENSIVE, command, row.result);
         result->err = ERR_OVERLOADED;
-        result->cost = EXPENSIVE_RESULTS;
+        result->cost = is_moderate ? MODERATELY_EXPENSIVE : EXPENSIVE_RESULTS;
     } else if (!is_same_request || result_decode(row.result, sm->results, &first) != OK) {
         result->err = ERR_KEY_REUSED;
     } else {
@@ -250,6 +273,13 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
     return result->err != OK;
 }
 
+bool idempotency_can_store(struct statemachine *sm, size_t data_bytes)
+{
+    return sm->idempotency.key.size == 0 || data_bytes <= IDEMPOTENCY_SMALL_DATA_MAX ||
+           budget_allows(&sm->saved_results->data_bytes, CLIENT_IDENTITY | sm->idempotency_owner,
+                         1);
+}
+
 /* ---- after each entry */
 
 static void remember(struct statemachine *sm, const struct command_result *result, uint64_t now_ms)
@@ -264,12 +294,13 @@ static void remember(struct statemachine *sm, const struct command_result *resul
         if (row.window_ms >= idempotency->window_ms)
             return;
         row.window_ms = idempotency->window_ms;
-        new = saved_result_new(&row);
+        new = saved_result_new(&row, result);
     } else {
         struct blob *bytes = result_encode(result);
-        new = saved_result_new(&(struct idempotency_row){
-            sm->idempotency_owner, idempotency->key, idempotency->fingerprint, now_ms,
-            idempotency->window_ms, blob_slice(bytes) });
+        const struct idempotency_row row = { sm->idempotency_owner,    idempotency->key,
+                                             idempotency->fingerprint, now_ms,
+                                             idempotency->window_ms,   blob_slice(bytes) };
+        new = saved_result_new(&row, result);
         sm->mvcc.charged += state_row_charge(TABLE_IDEMPOTENCY, new->key_size, new->row->size);
         blob_unref(bytes);
     }
@@ -343,15 +374,20 @@ uint64_t statemachine_idempotency_keys(const struct statemachine *sm)
 
 static enum err load_one(void *arg, struct slice key, struct slice value)
 {
-    struct saved_results *all = arg;
+    struct statemachine *sm = arg;
+    struct saved_results *all = sm->saved_results;
     struct idempotency_row row;
+    struct command_result result;
     if (slice_equal(key, slice_of(&clock_key, 1))) {
         all->has_clock = true;
         return idempotency_clock_decode(value, &all->clock) ? OK : ERR_CORRUPT;
     }
     if (!idempotency_row_decode(key, value, &row) || find(all, row.owner, row.key) != NULL)
         return ERR_CORRUPT;
-    keep(all, saved_result_new(&row));
+    /* A result that does not decode is kept too, and its retries are refused. */
+    if (result_decode(row.result, sm->results, &result) != OK)
+        result.n = 0;
+    keep(all, saved_result_new(&row, &result));
     return OK;
 }
 
@@ -360,7 +396,8 @@ enum err idempotency_load(struct statemachine *sm)
     sm->saved_results = memory_new(sizeof *sm->saved_results);
     budget_init(&sm->saved_results->keys, IDEMPOTENCY_KEYS_MAX);
     budget_init(&sm->saved_results->bytes, IDEMPOTENCY_BYTES_MAX);
-    return tables_for_each(&sm->mvcc.tables, TABLE_IDEMPOTENCY, load_one, sm->saved_results);
+    budget_init(&sm->saved_results->data_bytes, IDEMPOTENCY_BYTES_MAX);
+    return tables_for_each(&sm->mvcc.tables, TABLE_IDEMPOTENCY, load_one, sm);
 }
 
 void idempotency_fini(struct statemachine *sm)

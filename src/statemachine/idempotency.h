@@ -19,6 +19,9 @@ void idempotency_fini(struct statemachine *sm);
  * stored result of the command's first attempt, or an error. */
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
+/* Returns false if the current command has an idempotency key, and a result with `data_bytes` bytes
+ * of keys and values cannot be stored because too many results with much data are stored. */
+bool idempotency_can_store(struct statemachine *sm, size_t data_bytes);
 bool idempotency_has_result(const struct statemachine *sm, const struct command *command);
 /* Returns the total size of the rows, with their keys, that hold the results stored for retries. */
 uint64_t idempotency_stored_bytes(const struct statemachine *sm);

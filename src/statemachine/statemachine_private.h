@@ -24,6 +24,7 @@
 #include <holdfast/configuration.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
+#include <holdfast/log_record.h>
 #include <holdfast/raft.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
@@ -37,8 +38,22 @@
 /* The gets and lists of one log entry may normally return at most this many bytes.  A get that
  * would exceed the limit returns only a revision.  The node that received the client's request then
  * reads the value at that revision.  If the request does not allow this separate read, the leader
- * must propose the entry again, with the mark EXPENSIVE_RESULTS, which permits large results. */
+ * must propose the entry again, in a cost class that permits larger results. */
 enum { INLINE_BYTES_MAX = 64 * 1024 };
+
+/* Returns how many bytes an entry of the class `cost` may return before it needs a higher class, or
+ * 0 if there is no higher class for results. */
+static inline size_t returned_bytes_max(enum write_cost cost)
+{
+    if (cost == NOT_EXPENSIVE)
+        return INLINE_BYTES_MAX;
+    return cost == MODERATELY_EXPENSIVE ? PAGE_BYTES_MAX : 0;
+}
+
+static inline bool returns_too_much(enum write_cost cost, size_t bytes)
+{
+    return returned_bytes_max(cost) > 0 && bytes > returned_bytes_max(cost);
+}
 
 /* An encoded command result has one header for the command, and one header for each operation.  No
  * header is larger than this. */

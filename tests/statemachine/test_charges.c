@@ -323,7 +323,7 @@ TEST(a_claim_may_exceed_the_quota_and_the_charge_limit_a_little)
         store_result("first", RESULTS_ALWAYS_STORED);
     expect(grant(7), OK);
     uint64_t data = statemachine_account(m.sm).data_bytes,
-             claim_bytes = KEY_OVERHEAD + strlen("c0000000");
+             claim_bytes = KEY_OVERHEAD + strlen("cj0000000");
     set_quota(data + claim_bytes - CLAIM_OVERDRAFT - 1);
     expect(program_of(claim), ERR_NO_SPACE);
     set_quota(data + claim_bytes - CLAIM_OVERDRAFT);

@@ -136,9 +136,10 @@ static void fill(size_t size, uint64_t expected)
     ck_assert_uint_eq(statemachine_idempotency_keys(m.sm), expected);
     ck_assert(machine_apply(&m, keyed("0", "", HOUR_MS, op_get("large")))->replayed);
     ck_assert_uint_eq(item_in(&m.result.results[0]).value.size, size);
-    ck_assert_int_eq(apply_keyed(&m, "new", "1")->err, ERR_IDEMPOTENCY_FULL);
-    ck_assert_ptr_null(value_of(&m, "a"));
-    ck_assert(apply_keyed(&m, "new", "")->err == OK && !m.result.replayed);
+    const struct kv_op pop = { KV_POP, SCOPE_PREFIX, .key = large.key };
+    ck_assert_int_eq(machine_apply(&m, keyed("new", "1", HOUR_MS, pop))->err, ERR_IDEMPOTENCY_FULL);
+    ck_assert_uint_eq(item_of(&m, "large").value_size, size);
+    ck_assert(machine_apply(&m, keyed("new", "", HOUR_MS, pop))->err == OK && !m.result.replayed);
     machine_fini(&m);
 }
 
@@ -164,5 +165,29 @@ TEST(a_flush_during_an_entry_does_not_store_its_idempotency_key)
     machine_replay(&m);
     ck_assert(!m.result.replayed && m.result.results[0].deleted == 3);
     ck_assert_uint_eq(statemachine_digest(m.sm), digest);
+    machine_fini(&m);
+}
+
+TEST(results_with_much_data_leave_room_for_those_with_little)
+{
+    static char value[MIB];
+    const size_t small_size = IDEMPOTENCY_SMALL_DATA_MAX - KV_ITEM_OVERHEAD - strlen("v");
+    struct kv_op put = { KV_SET, .key = slice_text("v"), .value = slice_of(value, MIB) };
+    struct machine m;
+    char key[24];
+    machine_init(&m);
+    apply_one(&m, put);
+    for (unsigned i = 0; m.result.err == OK; i++) {
+        snprintf(key, sizeof key, "%u", i);
+        machine_apply(&m, keyed(key, "", HOUR_MS, op_get("v")));
+    }
+    restart(&m);
+    ck_assert_int_eq(apply_keyed(&m, "put", "")->err, OK);
+    for (put.value.size = small_size; put.value.size <= small_size + 1; put.value.size++) {
+        snprintf(key, sizeof key, "get%zu", put.value.size);
+        apply_one(&m, put);
+        ck_assert_int_eq(machine_apply(&m, keyed(key, "", HOUR_MS, op_get("v")))->err,
+                         put.value.size == small_size ? OK : ERR_IDEMPOTENCY_FULL);
+    }
     machine_fini(&m);
 }

@@ -79,7 +79,7 @@ def add(key: Data, by: int = 1, *, min: int | None = None, max: int | None = Non
 
 
 def append(prefix: Data, value: Data, *, ttl: float | None = None, lease: str | None = None) -> Json:
-    """Creates a key that sorts after all that were appended to the prefix before."""
+    """Creates a key that sorts after all keys with the prefix."""
     return (_given(type="append", ttl=duration(ttl), lease=lease)
             | member("prefix", prefix) | member("value", value))
 
@@ -89,7 +89,7 @@ def pop(prefix: Data, *, to: Data | None = None, value: Data | None = None,
     """Deletes and returns the first key of a prefix, which must not be empty.
 
     With `to`, and `lease` or `ttl`, it instead returns the first key that has no claim, and creates
-    the claim: a key of the same name under `to`, with `value`.
+    the claim: the key `to` + key, with `value`.
     """
     json = _given(type="pop", ttl=duration(ttl), lease=lease) | member("prefix", prefix)
     for name, data in ("to", to), ("value", value):

@@ -3,7 +3,11 @@
  * A small request may be expensive to apply. Examples are a delete of a prefix with 100,000 keys,
  * even if it fails in the end, and a transaction that returns 4 MiB. Such a write delays all later
  * entries, on every node. So the leader proposes expensive writes one at a time, with pauses that
- * leave most of the time to other requests. */
+ * leave most of the time to other requests.
+ *
+ * Many writes exceed the limits of an ordinary write only a little, and take a millisecond or less.
+ * A commit and a pause for each of them would take far longer than the writes themselves.  So the
+ * leader proposes these *moderately expensive* writes in groups, together with ordinary writes. */
 #ifndef NODE_REQUESTS_WRITE_COST_H
 #define NODE_REQUESTS_WRITE_COST_H
 
@@ -30,5 +34,19 @@ void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t c
 /* Returns true if the next expensive write may be proposed now. `submitted_us` is the time at which
  * that write was submitted. */
 bool cost_pause_is_over(const struct cost_pause *pause, uint64_t submitted_us, uint64_t now_us);
+
+/* The size of the leader's groups of moderately expensive writes, and the pause between two groups.
+ * Initialise this struct with zeros. */
+struct cost_groups {
+    uint32_t next_size; /* Read this field with cost_groups_size. */
+    uint32_t size;      /* The number of writes in the last group.  The caller sets this field. */
+    uint64_t due_ms;    /* The next group may be proposed from this time on. */
+};
+
+/* Returns how many writes the next group may have, from 1 to MODERATE_GROUP_MAX. */
+uint32_t cost_groups_size(const struct cost_groups *groups);
+/* Call when the last write of a group has been applied and answered.  The node began to apply the
+ * group at `began_us`. */
+void cost_groups_applied(struct cost_groups *groups, uint64_t began_us, uint64_t now_us);
 
 #endif

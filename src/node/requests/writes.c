@@ -60,7 +60,8 @@ enum {
  *   NOT_ADMITTED   writes that the leader must still check, or that a follower must forward
  *   KEEPALIVES     lease keepalives, which the leader answers without a log entry (leases.c)
  *
- * Writes that are expensive to apply wait in writes.expensive instead of GATHERING. */
+ * Writes that are expensive to apply wait in writes.expensive instead of GATHERING.  Those that are
+ * only moderately expensive later move to the front of GATHERING, in groups. */
 enum { GATHERING, NO_SPACE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
 struct writes {
@@ -81,8 +82,11 @@ struct writes {
         struct budget budget;
         raft_index index; /* The log index of the last write that was proposed from `queue`. */
         uint64_t proposed_us;
-        struct cost_pause pause;
+        struct cost_pause pause; /* The class MODERATELY_EXPENSIVE uses `groups` instead. */
     } expensive[NOT_EXPENSIVE];
+    struct cost_groups groups;
+    uint64_t before_group_us; /* When the entry before the last group was applied. */
+    bool waits_for_group;     /* True if only the pause after the last group holds back the next. */
     /* The writes that this node has proposed, in this term or an earlier one, sorted by index. */
     struct op_list proposed;
     struct op_list forwarded; /* The writes that were sent to a leader, and are not answered yet. */
@@ -189,9 +193,10 @@ static void enqueue(struct node *node, struct op *op)
     uint64_t client = CLIENT_IDENTITY | op->client;
     op->write.is_admitted = true;
     w->pending_charge += op->write.charge;
+    if (cost == NOT_EXPENSIVE || cost == MODERATELY_EXPENSIVE)
+        batching_arrived(&w->batching, in_flight(node));
     if (cost == NOT_EXPENSIVE) {
         TAILQ_INSERT_TAIL(&w->queues[GATHERING], op, link);
-        batching_arrived(&w->batching, in_flight(node));
     } else if (budget_allows(&w->expensive[cost].budget, client, budgeted_bytes(op))) {
         op->write.budget = &w->expensive[cost].budget;
         budget_add(op->write.budget, client, budgeted_bytes(op));
@@ -231,8 +236,10 @@ static void admit(struct node *node, struct op *op, bool has_waited)
      * expensive only if it exceeds that limit.  The limit would not catch a revert, whose reads are
      * not counted, or a long transaction, whose limit grows with its length.  So mark these two as
      * expensive from the start. */
-    if (op->write.is_revert || command.n > BATCH_OPS_ORDINARY + 1)
+    if (op->write.is_revert || command.n > BATCH_OPS_MODERATE + 1)
         op->write.cost = EXPENSIVE_READS;
+    else if (command.n > BATCH_OPS_ORDINARY + 1 && op->write.cost == NOT_EXPENSIVE)
+        op->write.cost = MODERATELY_EXPENSIVE;
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
     if (is_next && charge_limit_admits(node, op, w->pending_charge))
         enqueue(node, op);
@@ -371,7 +378,6 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         for (int i = 0; i < NOT_EXPENSIVE; i++)
             w->expensive[i].pause.ordinary_us = now_us;
     } else {
-        w->expensive[cost].index = index;
         w->expensive[cost].proposed_us = now_us;
     }
     node->stats.proposals += n;
@@ -383,6 +389,8 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         op->write.since_us = now_us;
         op->write.proposed.index = index;
         op->write.proposed.term = node->term;
+        if (op->write.cost != NOT_EXPENSIVE)
+            w->expensive[op->write.cost].index = index;
         insert_proposed(&w->proposed, op);
         index++;
     }
@@ -432,20 +440,48 @@ struct op *writes_take_keepalive(struct node *node)
     return op;
 }
 
+/* After each expensive write, the leader pauses for a time that depends on how long the write took.
+ * If an earlier expensive write were still being applied, its time would be measured as part of the
+ * next one, and lengthen that pause.  So the leader waits until all earlier expensive writes, of
+ * any cost class, are applied. */
+static bool expensive_are_applied(const struct node *node)
+{
+    for (int i = 0; i < NOT_EXPENSIVE; i++)
+        if (statemachine_applied(node->sm) < node->writes->expensive[i].index)
+            return false;
+    return true;
+}
+
 static bool expensive_is_due(const struct node *node, enum write_cost cost)
 {
     const struct writes *w = node->writes;
     const struct op *next = fair_queue_peek(&w->expensive[cost].queue);
-    if (next == NULL)
-        return false;
-    /* After each expensive write, the leader pauses for a time that depends on how long the write
-     * took.  If an earlier expensive write were still being applied, its time would be measured as
-     * part of the next one, and lengthen that pause.  So wait until all earlier expensive writes,
-     * of any cost class, are applied. */
-    for (int i = 0; i < NOT_EXPENSIVE; i++)
-        if (statemachine_applied(node->sm) < w->expensive[i].index)
-            return false;
-    return cost_pause_is_over(&w->expensive[cost].pause, next->write.since_us, node_now_us(node));
+    return next != NULL && expensive_are_applied(node) &&
+           cost_pause_is_over(&w->expensive[cost].pause, next->write.since_us, node_now_us(node));
+}
+
+/* If the next group of moderately expensive writes is due, moves the group to the front of the next
+ * batch.  So the group needs no commit of its own. */
+static void gather_group(struct node *node)
+{
+    struct writes *w = node->writes;
+    struct fair_queue *queue = &w->expensive[MODERATELY_EXPENSIVE].queue;
+    struct op_list group = TAILQ_HEAD_INITIALIZER(group);
+    const struct op *first = TAILQ_FIRST(&w->queues[GATHERING]);
+    bool has_group = first != NULL && first->write.cost == MODERATELY_EXPENSIVE;
+    if (has_group || fair_queue_is_empty(queue) || !expensive_are_applied(node))
+        return;
+    w->waits_for_group = node_now(node) < w->groups.due_ms;
+    if (w->waits_for_group)
+        return;
+    w->groups.size = 0;
+    while (w->groups.size < cost_groups_size(&w->groups) && !fair_queue_is_empty(queue)) {
+        struct op *op = fair_queue_pop(queue);
+        TAILQ_INSERT_TAIL(&group, op, link);
+        w->groups.size++;
+    }
+    TAILQ_CONCAT(&group, &w->queues[GATHERING], link);
+    TAILQ_CONCAT(&w->queues[GATHERING], &group, link);
 }
 
 static bool batch_is_due(struct node *node)
@@ -462,7 +498,8 @@ static bool batch_is_due(struct node *node)
 uint64_t writes_deadline(const struct node *node)
 {
     const struct writes *w = node->writes;
-    return w->waits_for_more ? w->batching.until_us / 1000 + 1 : UINT64_MAX;
+    uint64_t batch_ms = w->waits_for_more ? w->batching.until_us / 1000 + 1 : UINT64_MAX;
+    return w->waits_for_group ? min_u64(batch_ms, w->groups.due_ms) : batch_ms;
 }
 
 static void refuse_queue(struct node *node, int queue, enum err err)
@@ -543,18 +580,21 @@ static void run_as_leader(struct node *node)
      * index, so linearizable reads would have to wait for the slow entry too. */
     if (statemachine_applied(node->sm) < node->writes->expensive[EXPENSIVE_READS].index)
         return;
-    if (expensive_is_due(node, EXPENSIVE_READS))
+    if (expensive_is_due(node, EXPENSIVE_READS)) {
         propose_expensive(node, EXPENSIVE_READS);
-    else if (expensive_is_due(node, EXPENSIVE_RESULTS))
+    } else if (expensive_is_due(node, EXPENSIVE_RESULTS)) {
         propose_expensive(node, EXPENSIVE_RESULTS);
-    else if (batch_is_due(node))
-        propose(node, &node->writes->queues[GATHERING], NOT_EXPENSIVE);
+    } else {
+        gather_group(node);
+        if (batch_is_due(node))
+            propose(node, &node->writes->queues[GATHERING], NOT_EXPENSIVE);
+    }
 }
 
 void writes_run(struct node *node)
 {
     struct writes *w = node->writes;
-    w->waits_for_more = false;
+    w->waits_for_more = w->waits_for_group = false;
     if (node->role == RAFT_LEADER) {
         run_as_leader(node);
         return;
@@ -655,13 +695,21 @@ void writes_applied(struct node *node, const struct record *record,
 {
     struct writes *w = node->writes;
     resolve_proposed(node, record->index, record->term, result);
+    if (record->index + w->groups.size == w->expensive[MODERATELY_EXPENSIVE].index)
+        w->before_group_us = node_now_us(node);
     /* After an expensive write, the leader pauses before it proposes the next one (write_cost.h).
      * Compute that pause only now that the write has been answered, so that the time for formatting
      * a large response counts as part of the write's cost. */
-    for (int i = 0; i < NOT_EXPENSIVE; i++)
-        if (w->expensive[i].index == record->index)
+    for (int i = 0; i < NOT_EXPENSIVE; i++) {
+        if (w->expensive[i].index != record->index)
+            continue;
+        if (i == MODERATELY_EXPENSIVE)
+            cost_groups_applied(&w->groups, max_u64(node->committed_us, w->before_group_us),
+                                node_now_us(node));
+        else
             cost_pause_begin(&w->expensive[i].pause, w->expensive[i].proposed_us,
                              node->committed_us, node_now_us(node));
+    }
 }
 
 void writes_on_snapshot(struct node *node, raft_index index)

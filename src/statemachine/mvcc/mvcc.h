@@ -26,6 +26,7 @@
 #ifndef STATEMACHINE_MVCC_MVCC_H
 #define STATEMACHINE_MVCC_MVCC_H
 
+#include "claim_cache.h"
 #include "tables.h"
 
 #include <holdfast/blob.h>
@@ -113,6 +114,7 @@ struct mvcc {
      * and on handling long keys.  This field is its value at the last call of mvcc_spend.  The next
      * call subtracts only the increase since then from the caller's time budget. */
     uint64_t store_work_spent;
+    struct claim_cache claims; /* Lets a pop jump over the claimed jobs of a queue. */
 };
 
 /* Returns the position that the next change will get.  A read at this position sees all changes so

@@ -8,6 +8,7 @@
  * previous change. */
 #include "updates.h"
 
+#include "claim_cache.h"
 #include "compaction.h"
 #include "tables.h"
 #include "versions.h"
@@ -47,6 +48,8 @@ static void set_live(struct mvcc *mvcc, struct slice key, const struct index_row
         mvcc->keys--;
         mvcc->prepaid -= delete_charge(key.size);
     }
+    if (before == NULL || after == NULL)
+        claim_cache_invalidate(&mvcc->claims, key);
     mvcc->data_bytes += key_data_bytes(key.size, after) - key_data_bytes(key.size, before);
     tables_replace(&mvcc->tables, TABLE_KEYS, key,
                    before != NULL ? index_row_encode(before, old) : NO_ROW,
@@ -285,6 +288,7 @@ void mvcc_fini(struct mvcc *mvcc)
 {
     forget_deleting_range(mvcc);
     free(mvcc->obsolete.heap);
+    claim_cache_clear(&mvcc->claims);
     tables_forget_gaps(&mvcc->tables);
     buffer_clear(&mvcc->tables.open);
     buffer_clear(&mvcc->tables.sealed);

@@ -24,7 +24,6 @@
 
 #include <holdfast/blob.h>
 #include <holdfast/command_program.h>
-#include <holdfast/slice.h>
 
 #include <stdlib.h>
 
@@ -74,6 +73,15 @@ static int64_t ordinary_read_max(const struct command *command)
     return (int64_t)work;
 }
 
+/* Returns how much reading a transaction may do if its log entry has the class `cost`. */
+static int64_t read_max_of(enum write_cost cost, const struct command *command)
+{
+    if (cost == EXPENSIVE_READS)
+        return PROGRAM_READ_MAX;
+    int64_t beyond_ordinary = cost == NOT_EXPENSIVE ? 0 : PROGRAM_READ_MAX / MODERATE_GROUP_MAX;
+    return ordinary_read_max(command) + beyond_ordinary;
+}
+
 /* Resets the transaction to its first operation, and discards what its operations have read and
  * returned so far. */
 static void rewind_run(struct program_run *run)
@@ -97,7 +105,7 @@ static void begin(struct program_run *run, uint64_t revision, const struct comma
         kv_page_clear(&run->values);
     run->revision = run->oldest = revision;
     run->has_run_guards = false;
-    run->read_max = run->cost == EXPENSIVE_READS ? PROGRAM_READ_MAX : ordinary_read_max(command);
+    run->read_max = read_max_of(run->cost, command);
     rewind_run(run);
     run->changes = 0;
     run->growth = (struct growth){ 0 };
@@ -225,16 +233,19 @@ enum err program_roll_back(struct statemachine *sm, uint64_t *work)
 }
 
 /* Call after an operation has failed with ERR_TOO_LARGE.  Each transaction runs in a cost class,
- * which limits how much it may read and return.  Returns the class that this transaction needs to
- * get past the failed operation.  If that class differs from `run->cost`, the leader proposes the
- * transaction again in that class. */
+ * which limits how much it may read and return.  Returns the next class in which this transaction
+ * may get past the failed operation.  If that class differs from `run->cost`, the leader proposes
+ * the transaction again in that class. */
 static enum write_cost needed_cost(const struct program_run *run)
 {
     enum kv_op_type type = run->outcome.results[run->next].type;
-    if (run->read_left < 0 || type == KV_GUARD)
-        return EXPENSIVE_READS;
+    bool has_read_too_much = run->read_left < 0 || type == KV_GUARD;
     bool returns_data = type == KV_GET || type == KV_POP;
-    return returns_data && run->cost == NOT_EXPENSIVE ? EXPENSIVE_RESULTS : run->cost;
+    if (run->cost == NOT_EXPENSIVE && (has_read_too_much || returns_data))
+        return MODERATELY_EXPENSIVE;
+    if (has_read_too_much)
+        return EXPENSIVE_READS;
+    return returns_data && run->cost == MODERATELY_EXPENSIVE ? EXPENSIVE_RESULTS : run->cost;
 }
 
 static void finish(struct program_run *run, struct command_result *result)

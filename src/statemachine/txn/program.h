@@ -10,6 +10,7 @@
 #ifndef STATEMACHINE_TXN_PROGRAM_H
 #define STATEMACHINE_TXN_PROGRAM_H
 
+#include "../mvcc/claim_cache.h"
 #include "../mvcc/rows.h"
 #include "../statemachine_private.h"
 
@@ -19,6 +20,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
+#include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
 /* An operation on a range fetches its keys in pages of at most this many bytes. */
@@ -56,6 +58,10 @@ struct program_run {
      * page. */
     size_t page_at;
     uint64_t range_keys; /* How many keys of its range the current operation has examined so far. */
+    /* The progress of a pop through the claimed jobs of its queue.  If `jump_to` is not empty, the
+     * pop has ended its listing in order to continue after that key. */
+    struct claim_scan claim_scan;
+    struct slice jump_to;
     /* How many key ranges the transaction has compared, listed or deleted.  The transaction fails
      * if this exceeds PROGRAM_RANGES_MAX. */
     uint64_t ranges;

@@ -15,6 +15,7 @@
 
 #include "../charges.h"
 #include "../lease/lease_store.h"
+#include "../mvcc/claim_cache.h"
 #include "../mvcc/mvcc.h"
 #include "../mvcc/ranges.h"
 #include "../mvcc/rows.h"
@@ -23,7 +24,6 @@
 #include "../mvcc/versions.h"
 #include "../mvcc/work.h"
 
-#include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
@@ -477,10 +477,10 @@ static enum err defer(const struct step *step)
 static enum err get(const struct step *step, struct slice key, struct version *version)
 {
     size_t size = step->run->values.size;
-    bool is_large = size + key.size + version->row.value_size > INLINE_BYTES_MAX;
-    if (is_large && step->op->deferrable)
+    size_t total = size + key.size + version->row.value_size;
+    if (total > INLINE_BYTES_MAX && step->op->deferrable)
         return defer(step);
-    if (is_large && step->run->cost == NOT_EXPENSIVE)
+    if (returns_too_much(step->run->cost, total))
         return ERR_TOO_LARGE;
     enum err err = mvcc_read_value(&step->sm->mvcc, key, version, step->work);
     if (err != OK)
@@ -490,8 +490,8 @@ static enum err get(const struct step *step, struct slice key, struct version *v
     return add_value(step, size);
 }
 
-/* The filter that mvcc_list calls for each key of a range get or a pop.  Counts the key toward the
- * transaction's read limit.
+/* The filter that mvcc_list calls for each key of a range get, an append or a pop.  Counts the key
+ * toward the transaction's read limit.
  *
  * A transaction may first be rehearsed in a trial run, which is rolled back.  In a trial run, a
  * range delete leaves most of its keys in place.  This filter skips those keys, as if they had been
@@ -519,11 +519,11 @@ static enum err get_range(const struct step *step)
     struct list_query query = list_query_of(step->op);
     size_t size = run->values.size;
     query.limit = (uint32_t)step->op->number;
-    query.value_max = run->cost == NOT_EXPENSIVE ? INLINE_BYTES_MAX : 0;
+    query.value_max = returned_bytes_max(run->cost);
     enum err err = list_filtered(step, query, on_listed_key);
     if (err != OK || run->in_range)
         return err;
-    if (run->cost == NOT_EXPENSIVE && size + run->page.items.size > INLINE_BYTES_MAX)
+    if (returns_too_much(run->cost, size + run->page.items.size))
         return ERR_TOO_LARGE;
     step->result->more = run->page.more;
     kv_page_append(&run->values, kv_page_slice(&run->page.items));
@@ -532,22 +532,38 @@ static enum err get_range(const struct step *step)
 
 /* ---- queues */
 
-/* Creates the key `prefix` + `suffix` with the operation's value, and returns the new key as an
- * item in the result.  Returns ERR_CONDITION_FAILED if the key exists already. */
-static enum err create(const struct step *step, struct slice prefix, struct slice suffix)
+/* A filter for mvcc_list that puts the first key into run->page, and ends the listing there. */
+static enum err on_first_key(const void *arg, struct slice key, struct version *version,
+                             enum list_choice *choice)
+{
+    const struct step *step = arg;
+    enum err err = on_listed_key(step, key, version, choice);
+    if (*choice == LIST_ADD) {
+        kv_page_add(&step->run->page.items, &(struct kv_item){ .key = key });
+        *choice = LIST_STOP;
+    }
+    return err;
+}
+
+/* Returns the key at which a filter has ended the listing, or an empty slice if there is none. */
+static struct slice found_key(const struct program_run *run)
+{
+    struct kv_item item = { 0 };
+    kv_page_next(&run->page.items, &(size_t){ 0 }, &item);
+    return item.key;
+}
+
+/* Creates `key` with the operation's value, and returns the key as an item in the result.  The
+ * caller must have checked that the key does not exist, or that it is hidden (is_hidden). */
+static enum err create(const struct step *step, struct slice key)
 {
     struct program_run *run = step->run;
-    unsigned char buf[KEY_SIZE_MAX];
-    const struct slice key = slice_of(buf, prefix.size + suffix.size);
-    struct version old;
-    if (key.size > KEY_SIZE_MAX || count_read(step, WORK_LOOKUP + key_extra_work(key)) != OK)
-        return ERR_TOO_LARGE;
-    slice_copy(slice_copy(buf, prefix), suffix);
-    enum err err = mvcc_find(&step->sm->mvcc, current_view(run), key, &old, step->work);
-    if (err == OK && !is_hidden(step, key, old.row.at.revision))
-        return ERR_CONDITION_FAILED;
+    struct version hidden;
+    enum err err = ERR_KEY_NOT_FOUND;
+    if (run->n_hidden > 0)
+        err = mvcc_find(&step->sm->mvcc, current_view(run), key, &hidden, step->work);
     if (err == OK)
-        delete_key(step, key, &old);
+        delete_key(step, key, &hidden);
     if (err == OK || err == ERR_KEY_NOT_FOUND)
         err = set(step, key, NULL, step->op->value);
     if (err != OK)
@@ -564,68 +580,157 @@ static enum err create(const struct step *step, struct slice prefix, struct slic
     return add_value(step, before);
 }
 
-static enum err append(const struct step *step)
+/* Writes the key of an appended job to `buf`: the queue's prefix, `padding`, the transaction's
+ * revision, and the index of the operation.  No other append ever uses the same two numbers. */
+static struct slice appended_key(const struct step *step, struct slice padding, char *buf)
 {
-    char suffix[APPEND_SUFFIX_SIZE + 1];
-    snprintf(suffix, sizeof suffix, "%020" PRIu64 "-%05u", step->run->revision + 1,
+    char *suffix = slice_copy(slice_copy(buf, step->op->key), padding);
+    snprintf(suffix, APPEND_SUFFIX_SIZE + 1, "%020" PRIu64 "-%05u", step->run->revision + 1,
              (uint16_t)step->run->next);
-    return create(step, step->op->key, slice_text(suffix));
+    return slice_of(buf, (size_t)(suffix - buf) + APPEND_SUFFIX_SIZE);
 }
 
-/* Takes one job from a queue, and adds it to the step's result.  The queue is the keys under the
- * prefix op->key, and the job is the key `key`.
+/* Writes a key for an appended job to `buf` that sorts after `last`, the last key of the queue.
  *
- * If op->to is empty, the job is deleted.  Otherwise the job stays in the queue and is marked as
- * taken ("claimed") by a new key: op->to, followed by the part of `key` after the queue's prefix.
- *
- * Returns ERR_CONDITION_FAILED if that new key already exists or would be too long.  The caller
- * then tries the next job. */
-static enum err take(const struct step *step, struct slice key)
+ * The padding is a tilde, the highest printable character of ASCII.  If the name of `last` itself
+ * begins with tildes or higher bytes, the padding begins with those bytes.  So the padding does not
+ * grow from one append to the next, and does not split a character of UTF-8. */
+static struct slice appended_key_after(const struct step *step, struct slice last, char *buf)
+{
+    unsigned char padding[KEY_SIZE_MAX + 1];
+    const unsigned char *name = (const unsigned char *)last.data + step->op->key.size;
+    size_t size = 0;
+    for (; step->op->key.size + size < last.size && name[size] >= '~'; size++)
+        padding[size] = name[size];
+    struct slice key = appended_key(step, slice_of(padding, size), buf);
+    if (slice_compare(key, last) > 0)
+        return key;
+    padding[size] = '~';
+    return appended_key(step, slice_of(padding, size + 1), buf);
+}
+
+/* Runs a KV_APPEND, which creates a key after all keys of a queue.  Revisions only grow, so the
+ * revision is normally enough to place the key there.  But the queue may also have keys that were
+ * named by hand, or were imported from a cluster with higher revisions. */
+static enum err append(const struct step *step)
+{
+    char buf[KEY_SIZE_MAX + sizeof "~" + APPEND_SUFFIX_SIZE];
+    struct slice key = appended_key(step, slice_of(NULL, 0), buf);
+    const struct list_query later = { .prefix = step->op->key, .start = key, .descending = true };
+    enum err err = step->run->in_range ? OK : count_read(step, WORK_LOOKUP + key_extra_work(key));
+    if (err == OK)
+        err = list_filtered(step, later, on_first_key);
+    if (err != OK || step->run->in_range)
+        return err;
+    struct slice last = found_key(step->run);
+    if (last.size > 0)
+        key = appended_key_after(step, last, buf);
+    return key.size <= KEY_SIZE_MAX ? create(step, key) : ERR_TOO_LARGE;
+}
+
+/* Writes the key of the claim on `job` to `buf`: the prefix op->to, followed by the job's whole
+ * key.  So the claim does not depend on the prefix by which a pop has found the job.  Returns an
+ * empty slice if the key would be too long. */
+static struct slice claim_key(const struct kv_op *op, struct slice job,
+                              unsigned char buf[KEY_SIZE_MAX])
+{
+    if (op->to.size + job.size > KEY_SIZE_MAX)
+        return slice_of(NULL, 0);
+    slice_copy(slice_copy(buf, op->to), job);
+    return slice_of(buf, op->to.size + job.size);
+}
+
+/* Sets *is_free to true if `job` has no claim, and its key is short enough to get one. */
+static enum err check_claim(const struct step *step, struct slice job, bool *is_free)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    struct slice claim = claim_key(step->op, job, buf);
+    struct version version;
+    *is_free = false;
+    if (claim.size == 0)
+        return OK;
+    enum err err = count_read(step, WORK_LOOKUP + key_extra_work(claim));
+    if (err == OK)
+        err = mvcc_find(&step->sm->mvcc, current_view(step->run), claim, &version, step->work);
+    if (err != OK && err != ERR_KEY_NOT_FOUND)
+        return err;
+    *is_free = err == ERR_KEY_NOT_FOUND || is_hidden(step, claim, version.row.at.revision);
+    return OK;
+}
+
+/* The filter that mvcc_list calls for each job if a pop makes a claim.  Ends the listing at the
+ * first free job, and puts that job into run->page.  It also ends the listing, and sets
+ * run->jump_to, where the claim cache knows that the next jobs are claimed. */
+static enum err on_claimable_job(const void *arg, struct slice job, struct version *version,
+                                 enum list_choice *choice)
+{
+    const struct step *step = arg;
+    struct program_run *run = step->run;
+    /* The cache describes the keys that exist now.  So it serves only the transaction that is being
+     * applied from the log, and not while a trial run hides keys. */
+    bool uses_cache = run == step->sm->run && run->n_hidden == 0;
+    uint64_t counted = 0;
+    if (uses_cache)
+        run->jump_to = claim_scan_jump(&run->claim_scan, job, &counted);
+    if (run->jump_to.size > 0) {
+        *choice = LIST_STOP;
+        return count_read(step, counted);
+    }
+    int64_t read_left_before = run->read_left;
+    bool is_free = false;
+    enum err err = on_listed_key(step, job, version, choice);
+    if (err == OK && *choice == LIST_ADD)
+        err = check_claim(step, job, &is_free);
+    *choice = is_free ? LIST_STOP : LIST_SKIP;
+    if (is_free)
+        kv_page_add(&run->page.items, &(struct kv_item){ .key = job });
+    else if (err == OK && uses_cache)
+        claim_scan_pass(&step->sm->mvcc.claims, &run->claim_scan, step->op->key, step->op->to, job,
+                        (uint64_t)(read_left_before - run->read_left));
+    return err;
+}
+
+/* Adds the job with the key `job` to the result of a pop.  If op->to is empty, the job is deleted.
+ * Otherwise the job stays in the queue, and is marked as taken by a new key, its claim. */
+static enum err take(const struct step *step, struct slice job)
 {
     const struct kv_op *op = step->op;
     struct mvcc *mvcc = &step->sm->mvcc;
+    unsigned char buf[KEY_SIZE_MAX];
     struct version version;
-    struct slice name = slice_of((const char *)key.data + op->key.size, key.size - op->key.size);
-    if (op->to.size + name.size > KEY_SIZE_MAX)
-        return ERR_CONDITION_FAILED;
-    enum err err = op->to.size > 0 ? create(step, op->to, name) : OK;
+    enum err err = op->to.size > 0 ? create(step, claim_key(op, job, buf)) : OK;
     if (err == OK)
-        err = mvcc_find(mvcc, mvcc_end(mvcc), key, &version, step->work);
+        err = mvcc_find(mvcc, mvcc_end(mvcc), job, &version, step->work);
     if (err == OK)
-        err = get(step, key, &version);
+        err = get(step, job, &version);
     if (err == OK && op->to.size == 0)
-        delete_key(step, key, &version);
+        delete_key(step, job, &version);
     /* A pop returns the job that it took.  It does not also report that job as a deleted key, so
      * reset the count. */
     step->result->deleted = 0;
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-/* Runs a KV_POP, which takes the first job from a queue, skipping jobs that an earlier pop has
- * claimed.  Usually the queue's first job is still free, so the search begins by listing a page of
- * just one key.  Whenever all jobs of a page turn out to be claimed, the next page is twice as
- * large. */
+/* Runs a KV_POP, which takes the first job from a queue.  If the pop makes a claim, it skips the
+ * jobs that are claimed already. */
 static enum err pop(const struct step *step)
 {
+    const struct kv_op *op = step->op;
     struct program_run *run = step->run;
-    struct list_query query = list_query_of(step->op);
-    struct kv_item item;
-    query.keys_only = true;
-    query.limit = (uint32_t)min_u64(1 + run->range_keys, PAGE_KEYS_MAX);
-    query.bytes_max = STEP_LIST_BYTES;
-    if (run->page.complete)
+    bool claims = op->to.size > 0;
+    if (claims && !run->in_range)
+        run->claim_scan = claim_scan_begin(&step->sm->mvcc.claims, op->key, op->to);
+    run->jump_to = slice_of(NULL, 0);
+    enum err err = list_filtered(step, list_query_of(op), claims ? on_claimable_job : on_first_key);
+    if (err == OK && run->jump_to.size > 0) {
+        list_result_set_last(&run->page, run->jump_to);
         list_result_continue(&run->page);
-    enum err err = list_filtered(step, query, on_listed_key);
+        run->in_range = true;
+    }
     if (err != OK || run->in_range)
         return err;
-    for (size_t at = 0; kv_page_next(&run->page.items, &at, &item);) {
-        err = take(step, item.key);
-        if (err != ERR_CONDITION_FAILED)
-            return err;
-        run->range_keys++;
-    }
-    run->in_range = run->page.more;
-    return OK;
+    struct slice job = found_key(run);
+    return job.size > 0 ? take(step, job) : OK;
 }
 
 /* ---- guards, the conditions of a transaction */
@@ -754,6 +859,22 @@ enum err operation_run(const struct step *step)
     return step->run->is_trial ? delete_named_keys(step) : delete_range(step);
 }
 
+/* Counts `n` keys that a range delete or the end of a lease will delete toward the read limit.
+ * Deleting a key takes much longer than reading it.  An ordinary entry can delete too few keys for
+ * that to matter, but above that class the real cost is counted. */
+static enum err count_deletes(const struct step *step, uint64_t n)
+{
+    enum { WORK_DELETE = 4 * WORK_LOOKUP };
+    return step->run->cost == NOT_EXPENSIVE ? OK : count_read(step, WORK_DELETE * n);
+}
+
+static enum err on_key_to_delete(const void *arg, struct slice key, struct version *version,
+                                 enum list_choice *choice)
+{
+    enum err err = on_counted_key(arg, key, version, choice);
+    return err == OK ? count_deletes(arg, 1) : err;
+}
+
 enum err operation_plan(const struct step *step)
 {
     const struct kv_op *op = step->op;
@@ -762,7 +883,8 @@ enum err operation_plan(const struct step *step)
     if (op->type != KV_DELETE || op->scope == SCOPE_KEY || step->run->cost == EXPENSIVE_READS)
         return OK;
     if (step->command->type == COMMAND_PROGRAM)
-        return list_filtered(step, list_query_of(op), on_counted_key);
+        return list_filtered(step, list_query_of(op), on_key_to_delete);
     const struct lease *lease = statemachine_lease(step->sm, step->command->lease.id);
-    return count_read(step, (1 + WORK_ITEM) * lease->n_keys);
+    enum err err = count_read(step, (1 + WORK_ITEM) * lease->n_keys);
+    return err == OK ? count_deletes(step, lease->n_keys) : err;
 }

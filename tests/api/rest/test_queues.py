@@ -3,10 +3,11 @@
 import json
 import os
 import random
+import subprocess
 
 from support import grpc_client as g
 from support.auth import ROOT, make_token, root_file, set_role
-from support.cluster import SEED, SharedCluster, ask, holdfast, main, wait_for
+from support.cluster import PROGRAM, SEED, SharedCluster, ask, holdfast, main, wait_for
 from support.commands import run
 
 op = holdfast.op
@@ -52,7 +53,7 @@ class Queues(SharedCluster):
         self.db.batch([op.append("jobs/", name) for name in "ab"])
         held, lost, none = self.db.batch([op.pop("jobs/", to="running/", value="me", ttl=ttl) for ttl in (600, 1, 1)]).results
         self.assertEqual((held.text, lost.text, none.value), ("a", "b", None))
-        self.assertEqual(self.db.get(held.key.replace("jobs/", "running/")).text, "me")
+        self.assertEqual(self.db.get("running/" + held.key).text, "me")
         again = wait_for("the claim expires", lambda: self.db.pop("jobs/", to="running/", ttl=600), 120, 0.2)
         self.assertEqual(again.key, lost.key)
         self.assertEqual([bool(self.db.txn([op.compare(job.claim, revision=job.claim_revision)],
@@ -114,9 +115,22 @@ class Queues(SharedCluster):
         for status in 0, 1:
             cli("txn if cli/ count lt 1 n number gt -1 then append cli/ job ttl=1h", status)
         self.assertRegex(cli("batch pop cli/ to=claims/ ttl=1h value=me pop cli/ pop cli/ add n 2 min=0 max=2"),
-                         r"^pop cli/(\S+) to claims/\1: job\npop cli/\1: job\npop cli/: not found\nadd n: 2\n")
+                         r"^pop cli/(\S+) to claims/cli/\1: job\npop cli/\1: job\npop cli/: not found\nadd n: 2\n")
         self.assertIn("out of range: max=2", cli("batch add n 1 max=2", 1))
         self.assertIn("may end with", cli("batch add n 1 most=2", 2))
+
+    def test_a_shell_script_can_work_off_a_queue(self):
+        script = r"""
+            echo payload | holdfast batch append shell/ - > /dev/null
+            holdfast batch append shell/ - set other - < /dev/null 2> /dev/null; echo "two dashes: $?"
+            holdfast watch shell/ --initial | head -n 1 | grep -c payload
+            while holdfast batch pop shell/ > /dev/null; do echo popped; done
+            holdfast txn then pop shell/ > /dev/null; echo "empty: $?"
+        """
+        environment = {**os.environ, "HOLDFAST_TOKEN": ROOT, "HOLDFAST_ENDPOINTS": self.node.url, "HOLDFAST_TIMEOUT": "60s",
+                       "PATH": os.path.dirname(os.path.abspath(PROGRAM)) + os.pathsep + os.environ["PATH"]}
+        done = subprocess.run(["sh", "-c", script], env=environment, capture_output=True, text=True, timeout=120, check=False)
+        self.assertEqual(done.stdout.splitlines(), ["two dashes: 2", "1", "popped", "empty: 1"], done.stderr)
 
     def etcd(self, **txn):
         channel = g.Channel((self.node.host, self.node.http_port), 120)

@@ -193,6 +193,9 @@ TEST(expensive_deletes_do_not_starve_other_writes)
     cluster_free(cluster);
 }
 
+/* A delete of this many keys is more than moderately expensive. */
+enum { EXPENSIVE_DELETE_KEYS = 5000 };
+
 static const struct kv_op failing_delete[] = {
     { .type = KV_DELETE, .scope = SCOPE_PREFIX, .key = { "0", 1 } },
     { .type = KV_DELETE, .key = { "0", 1 }, .condition = CONDITION_EXISTS },
@@ -231,7 +234,7 @@ static struct cluster *cluster_with_expensive_deletes(uint32_t n)
     uint32_t next = 0;
     cluster_run(cluster, 2000);
     transfer(cluster, 1);
-    set_keys(cluster, &next, 2000);
+    set_keys(cluster, &next, EXPENSIVE_DELETE_KEYS);
     memset(outcomes, 0, sizeof outcomes);
     for (uint32_t i = 0; i < n; i++)
         submit(cluster, failing_delete, 2, count_outcome, NULL);
@@ -263,25 +266,28 @@ TEST(a_stopping_leader_leaves_expensive_writes_to_its_successor)
 
 TEST(a_flood_of_expensive_deletes_does_not_starve_other_writes)
 {
-    static char value[100 * 1000];
+    static char value[PAGE_BYTES_MAX];
     const struct kv_op large[] = {
         { .type = KV_SET, .key = slice_text("k"), .value = slice_of(value, sizeof value) },
         { .type = KV_GET, .key = slice_text("k") }
     };
     struct cluster *cluster = flushed_node();
     uint32_t next = 0, answers = 0;
-    set_keys(cluster, &next, 2000);
+    set_keys(cluster, &next, EXPENSIVE_DELETE_KEYS);
     memset(outcomes, 0, sizeof outcomes);
     for (uint32_t i = 0; i < EXPENSIVE_WRITES_MAX * 2 / 3 + 10; i++) /* the rest is for others */
         submit(cluster, failing_delete, 2, count_outcome, NULL);
-    while (outcomes[ERR_CONDITION_FAILED] == 0)
+    /* Wait until all deletes have been tried as moderately expensive, and wait in their last queue.
+     */
+    while (outcomes[ERR_CONDITION_FAILED] < EXPENSIVE_WRITES_MAX / MODERATE_GROUP_MAX)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
     ck_assert_uint_eq(outcomes[ERR_OVERLOADED], 10);
+    outcomes[ERR_CONDITION_FAILED] = 0;
     submit(cluster, large, 2, written, &answers);
     set_keys(cluster, &next, 1);
     while (answers == 0)
         ck_assert(cluster_step(cluster, cluster_now(cluster) + 1000));
-    ck_assert_uint_le(outcomes[ERR_CONDITION_FAILED], 3);
+    ck_assert_uint_le(outcomes[ERR_CONDITION_FAILED], 2);
     cluster_free(cluster);
 }
 
@@ -326,13 +332,14 @@ LOOP_TEST(a_cold_get_waits_for_pages_until_its_deadline_or_eight_times, 0, 2)
 
 TEST(long_programs_do_not_starve_other_writes)
 {
-    static struct kv_op ops[2000];
+    enum { OPS = BATCH_OPS_MODERATE + 2 };
+    static struct kv_op ops[OPS];
     struct cluster *cluster = flushed_node();
     uint32_t next = 0, applied = 0;
-    for (int i = 0; i < 2000; i++)
+    for (int i = 0; i < OPS; i++)
         ops[i] = (struct kv_op){ .type = KV_SET, .key = slice_text("k") };
     for (int i = 0; i < 5; i++)
-        submit(cluster, ops, 2000, written, &applied);
+        submit(cluster, ops, OPS, written, &applied);
     set_keys(cluster, &next, 1);
     ck_assert_uint_le(applied, 2);
     cluster_run(cluster, 1000);

@@ -5,6 +5,9 @@
 #include "tests/node/cluster.h"
 #include "tests/support/test.h"
 
+#include <holdfast/command_program.h>
+
+#include <stdio.h>
 #include <stdlib.h>
 
 enum { CLIENTS = 8, DISK_MS = 8 };
@@ -148,4 +151,91 @@ TEST(expensive_writes_are_throttled_more_under_load_up_to_a_limit)
     ck_assert_uint_eq(pause_ms(50, 20, 5), 600);
     ck_assert_uint_eq(pause_ms(100, 90, 5), 1000);
     ck_assert_uint_eq(pause_ms(50, 1, 5), 150); /* a slow disk, not much work */
+}
+
+/* The size of the group that follows a full group whose writes have taken `write_us` each. */
+static uint32_t next_group_size(struct cost_groups *groups, uint64_t write_us)
+{
+    groups->size = cost_groups_size(groups);
+    cost_groups_applied(groups, 0, groups->size * write_us);
+    return cost_groups_size(groups);
+}
+
+TEST(groups_of_moderately_expensive_writes_adapt_to_the_time_that_they_take)
+{
+    struct cost_groups groups = { 0 };
+    for (uint32_t size = 2; size <= MODERATE_GROUP_MAX; size *= 2)
+        ck_assert_uint_eq(next_group_size(&groups, 50), size);
+    ck_assert_uint_eq(next_group_size(&groups, 50), MODERATE_GROUP_MAX);
+    ck_assert_uint_eq(next_group_size(&groups, 2000), 5);
+    ck_assert_uint_eq(groups.due_ms, 2 * MODERATE_GROUP_MAX * 2); /* the pause is as long again */
+    ck_assert_uint_eq(next_group_size(&groups, 15000), 1);
+}
+
+struct repeater {
+    struct cluster *cluster;
+    struct blob *command;
+    uint64_t end_ms;
+    uint32_t running, done;
+};
+
+static void count_write(struct op *op)
+{
+    struct repeater *repeater = op->user;
+    ck_assert_int_eq(op->err, OK);
+    op_clear(op);
+    op->user = NULL;
+    repeater->running--;
+    repeater->done++;
+}
+
+static void repeat_write(struct repeater *repeater, struct op *op)
+{
+    *op = (struct op){ .type = OP_WRITE,
+                       .deadline_ms = repeater->end_ms + 5000,
+                       .write.command = blob_ref(repeater->command),
+                       .done = count_write,
+                       .user = repeater };
+    repeater->running++;
+    node_submit(cluster_node(repeater->cluster, (uint32_t)cluster_leader(repeater->cluster)), op);
+}
+
+/* How many writes 16 clients complete in half a second, if each write returns `size` bytes. */
+static uint32_t writes_returning(size_t size)
+{
+    /* The leader needs the warm-up to learn that waiting for all clients is worthwhile. */
+    enum { WRITERS = 16, WARM_UP_MS = 1500, RUN_MS = 500 };
+    static char value[128 * 1024];
+    struct op ops[WRITERS] = { 0 };
+    struct client_op put;
+    const struct kv_op program[] = { { KV_GET, .key = slice_text("k") },
+                                     { KV_DELETE, .key = slice_text("absent") } };
+    struct cluster *cluster = cluster_with_slow_disks();
+    struct repeater repeater = { cluster, .command = command_encode_program(program, 2) };
+    value[size] = '\0';
+    client_put(cluster, (uint32_t)cluster_leader(cluster), &put, "k", memset(value, 'v', size),
+               1000);
+    client_wait(&put);
+    repeater.end_ms = cluster_now(cluster) + WARM_UP_MS + RUN_MS;
+    while (cluster_now(cluster) < repeater.end_ms) {
+        if (cluster_now(cluster) + RUN_MS < repeater.end_ms)
+            repeater.done = 0;
+        for (int i = 0; i < WRITERS; i++)
+            if (ops[i].user == NULL)
+                repeat_write(&repeater, &ops[i]);
+        cluster_run(cluster, 1);
+    }
+    uint32_t done = repeater.done;
+    while (repeater.running > 0)
+        cluster_run(cluster, 1);
+    blob_unref(repeater.command);
+    cluster_free(cluster);
+    return done;
+}
+
+TEST(writes_just_above_the_ordinary_limits_still_share_commits)
+{
+    uint32_t below = writes_returning(60 * 1024), above = writes_returning(70 * 1024);
+    printf("%u writes below the limit, and %u above\n", below, above);
+    ck_assert_uint_gt(3 * above, below);
 }

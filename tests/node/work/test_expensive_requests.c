@@ -19,7 +19,9 @@ enum {
     RANGES = PROGRAM_RANGES_MAX - 1,
     LEASE = 7,
     TOKEN = 9,
-    SEARCH = 16,           /* units of work */
+    SEARCH = 16, /* units of work */
+    /* A write that reads too much is first tried as moderately expensive. */
+    MODERATE_ATTEMPT = PROGRAM_READ_MAX / MODERATE_GROUP_MAX,
     PER_KEY = 16 * SEARCH, /* for a request that may take time in proportion to its range */
 };
 
@@ -179,7 +181,7 @@ TEST(counts_numbers_and_claims_end_at_the_limit)
     EXPECT_WRITE(program_of(claim), OK, PER_KEY);
     for (uint32_t i = 0; i < 4 * BATCH_OPS_ORDINARY; i++) {
         static char names[4 * BATCH_OPS_ORDINARY][16];
-        sprintf(names[i], "c%07u", i);
+        sprintf(names[i], "ck%07u", i);
         ops[i] = op_set(names[i], "");
     }
     ck_assert_int_eq(run(batch_of(ops, 4 * BATCH_OPS_ORDINARY)), OK);
@@ -225,7 +227,7 @@ TEST(comparisons_of_the_largest_value_end_at_the_limit)
     ck_assert_int_eq(run(program_of(op_set("k", memset(value, 'v', VALUE_SIZE_MAX)))), OK);
     flush();
     EXPECT_WRITE(repeat(op_set("x", ""), guard(SCOPE_KEY, ASPECT_VALUE), BATCH_OPS_ORDINARY - 1),
-                 ERR_TOO_LARGE, PROGRAM_READ_MAX + WORK_SLICE);
+                 ERR_TOO_LARGE, PROGRAM_READ_MAX + MODERATE_ATTEMPT + WORK_SLICE);
     cluster_free(cluster);
 }
 

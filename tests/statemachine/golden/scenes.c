@@ -304,7 +304,7 @@ static struct blob *any_command(void)
 {
     run.time_ms = run.time_ms + below(500) - 50; /* a leader's clock may go back */
     run.term += one_in(50);
-    run.cost = PICK(NOT_EXPENSIVE, NOT_EXPENSIVE, EXPENSIVE_RESULTS, EXPENSIVE_READS);
+    run.cost = PICK(NOT_EXPENSIVE, MODERATELY_EXPENSIVE, EXPENSIVE_RESULTS, EXPENSIVE_READS);
     return one_in(25)  ? any_other_command()
            : one_in(7) ? any_lease_command()
                        : maybe_idempotent(any_program());
@@ -507,6 +507,18 @@ static void work_limits(void)
     put_many("k", 0, 40, 8192, 0);
     run_repeated(guard, 216);
     run_repeated(guard, 217);
+    run.cost = MODERATELY_EXPENSIVE;
+    for (uint32_t n = 5; n < 9; n++)
+        run_repeated(guard, n);
+    for (size_t size = MIB - 2; size <= MIB; size++) {
+        run_op((struct kv_op){ .type = KV_SET, .key = slice_text("v"), .value = bytes(size) });
+        run_op(op_get("v"));
+    }
+    put_many("m", 0, 4657, 0, 0);
+    for (uint32_t i = 0; i < 4; i++) { /* until the range is small enough */
+        run_op(op_delete_prefix("m"));
+        run_op((struct kv_op){ .type = KV_POP, .scope = SCOPE_PREFIX, .key = slice_text("m") });
+    }
 }
 
 static void add_identities(uint64_t n)

@@ -373,7 +373,7 @@ static enum err run_add(struct run *run, const struct kv_op *op, const struct kv
 static enum err create(struct run *run, const struct kv_op *op, struct slice prefix,
                        struct slice suffix, struct kv_page *items)
 {
-    static char name[2 * KEY_SIZE_MAX];
+    static char name[2 * KEY_SIZE_MAX + 48];
     struct slice key = slice_of(name, prefix.size + suffix.size);
     slice_copy(slice_copy(name, prefix), suffix);
     enum err err = key.size > KEY_SIZE_MAX                        ? ERR_TOO_LARGE
@@ -390,9 +390,26 @@ static enum err create(struct run *run, const struct kv_op *op, struct slice pre
 
 static enum err run_append(struct run *run, const struct kv_op *op, struct kv_page *items)
 {
-    char suffix[48];
-    snprintf(suffix, sizeof suffix, "%020" PRIu64 "-%05d", run->now.revision, (int)(op - run->ops));
-    return create(run, op, op->key, slice_text(suffix), items);
+    static char name[KEY_SIZE_MAX + 48];
+    struct slice last = slice_text("");
+    for (size_t i = 0; i < run->model->n_keys; i++) {
+        const struct kv_item *item = item_at(run->model, run->now, i);
+        if (item != NULL && in_scope(op, item->key))
+            last = slice_of((const char *)item->key.data + op->key.size,
+                            item->key.size - op->key.size);
+    }
+    size_t high = 0;
+    while (high < last.size && ((const unsigned char *)last.data)[high] >= '~')
+        high++;
+    /* The first of three names that sorts last: without padding, with the high bytes of the last
+     * name, and with a tilde after those. */
+    for (int attempt = 0;; attempt++) {
+        char *end = slice_copy(name, slice_of(last.data, attempt > 0 ? high : 0));
+        end += sprintf(end, "%s%020" PRIu64 "-%05d", attempt > 1 ? "~" : "", run->now.revision,
+                       (int)(op - run->ops));
+        if (slice_compare(slice_of(name, (size_t)(end - name)), last) > 0)
+            return create(run, op, op->key, slice_of(name, (size_t)(end - name)), items);
+    }
 }
 
 static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page *items)
@@ -402,10 +419,8 @@ static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page 
         if (found == NULL || !in_scope(op, found->key))
             continue;
         const struct kv_item item = *found;
-        struct slice suffix =
-            slice_of((const char *)item.key.data + op->key.size, item.key.size - op->key.size);
-        enum err err = op->to.size > 0 ? create(run, op, op->to, suffix, items) : OK;
-        if (err == ERR_CONDITION_FAILED || op->to.size + suffix.size > KEY_SIZE_MAX)
+        enum err err = op->to.size > 0 ? create(run, op, op->to, item.key, items) : OK;
+        if (err == ERR_CONDITION_FAILED || op->to.size + item.key.size > KEY_SIZE_MAX)
             continue;
         if (op->to.size == 0)
             change(run, item.key, NULL, 0);
