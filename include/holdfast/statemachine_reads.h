@@ -130,6 +130,8 @@ struct list_result {
      * or keys that a delimiter groups into one folder.  After a skip, this is the key at which the
      * list resumes. */
     struct blob *bound;
+    /* Only statemachine_list uses this field.  It holds the state of a paused count, or is NULL. */
+    struct count_progress *count_progress;
 };
 /* Frees the memory that `result` holds, and zeroes it for reuse. */
 void list_result_clear(struct list_result *result);

@@ -6,6 +6,7 @@
 #include "lease/lease_store.h"
 #include "mvcc/changes.h"
 #include "mvcc/compaction.h"
+#include "mvcc/counts.h"
 #include "mvcc/history.h"
 #include "mvcc/mvcc.h"
 #include "mvcc/ranges.h"
@@ -117,6 +118,8 @@ enum err statemachine_list(struct statemachine *sm, struct kv_position view,
                            uint64_t *work)
 {
     struct list_query filtered = *query;
+    if (list_query_is_plain_count(query))
+        return end_read(sm, mvcc_count(&sm->mvcc, view, query, result, work));
     if (query->locks_only) {
         filtered.filter = skip_unless_lock_key;
         filtered.arg = sm;

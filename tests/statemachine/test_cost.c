@@ -222,12 +222,92 @@ TEST(counts_and_lists_of_keys_read_only_the_index)
     restart_counted(&m);
     for (int i = 0; i < 2; i++) {
         struct cost cost = list_cost(&m, statemachine_revision(m.sm), queries[i]);
+        /* A count opens a second cursor after its first turn (src/statemachine/mvcc/counts.c). */
+        uint64_t cursors = queries[i].count_only ? 2 : 1;
         ck_assert_uint_eq(cost.n, KEYS);
-        ck_assert_uint_le(counted.rows[TABLE_KEYS], KEYS + 2);
-        ck_assert_uint_eq(cost.calls, counted.rows[TABLE_KEYS] + 1);
+        ck_assert_uint_le(counted.rows[TABLE_KEYS], KEYS + 1 + cursors);
+        ck_assert_uint_le(cost.calls, counted.rows[TABLE_KEYS] + cursors);
         ck_assert_uint_ge(cost.work, KEYS);
         ck_assert_uint_le(cost.work, (queries[i].count_only ? 2 : 6) * KEYS);
     }
+    machine_fini(&m);
+}
+
+/* Counts the keys behind each page of a list at `revision`, as etcd's API does, and returns the
+ * work.  The node serves only every `stride`th page.  Other clients write and count meanwhile. */
+static uint64_t paged_counts_work(struct machine *m, uint64_t revision, uint64_t keys,
+                                  uint64_t stride, bool descending)
+{
+    enum { PAGE_KEYS = 100 };
+    uint64_t work = 0;
+    for (uint64_t listed = PAGE_KEYS; listed < keys; listed += stride * PAGE_KEYS) {
+        char last[32];
+        snprintf(last, sizeof last, "k%07u", (unsigned)(descending ? keys - listed : listed - 1));
+        struct list_query query = { .prefix = slice_text("k"),
+                                    .after = slice_text(last),
+                                    .descending = descending,
+                                    .count_only = true };
+        struct cost cost = list_cost(m, revision, query);
+        ck_assert_uint_eq(cost.n, keys - listed);
+        work += cost.work;
+        apply_unlogged(m, op_delete(last));
+        apply_unlogged(m, op_set(last, "again"));
+        cost =
+            list_cost(m, statemachine_revision(m->sm), (struct list_query){ .count_only = true });
+        ck_assert_uint_eq(cost.n, keys);
+    }
+    return work;
+}
+
+TEST(the_counts_of_a_paged_list_take_linear_work_during_writes)
+{
+    /* The first page scans the range.  Each key is then counted once more by a derivation, and the
+     * competing scans spend as much again.  Without derivations, a key costs 400 units. */
+    enum { KEYS = 20000, WORK_PER_KEY_MAX = 20 };
+    struct machine m;
+    machine_init(&m);
+    set_many(&m, "k", KEYS);
+    restart_counted(&m);
+    for (int i = 0; i < 4; i++) {
+        uint64_t revision = statemachine_revision(m.sm);
+        ck_assert_uint_le(paged_counts_work(&m, revision, KEYS, i < 2 ? 1 : 3, i % 2 == 1),
+                          WORK_PER_KEY_MAX * KEYS);
+    }
+    machine_fini(&m);
+}
+
+TEST(a_count_that_is_repeated_among_writes_reads_only_the_new_changes)
+{
+    enum { KEYS = 20000, REPEATED_WORK_MAX = 400 };
+    const struct list_query all = { .prefix = slice_text("k"), .count_only = true };
+    struct machine m;
+    machine_init(&m);
+    set_many(&m, "k", KEYS);
+    ck_assert_uint_ge(list_cost(&m, statemachine_revision(m.sm), all).work, KEYS);
+    for (unsigned i = 1; i <= 100; i++) {
+        char key[32];
+        snprintf(key, sizeof key, "k-%u", i);
+        apply_unlogged(&m, op_set(key, "1"));
+        apply_unlogged(&m, op_set("other", "1"));
+        struct cost cost = list_cost(&m, statemachine_revision(m.sm), all);
+        ck_assert_uint_eq(cost.n, KEYS + i);
+        ck_assert_uint_le(cost.work, REPEATED_WORK_MAX);
+    }
+    machine_fini(&m);
+}
+
+TEST(a_distant_cached_count_does_not_make_a_count_much_slower_than_a_scan)
+{
+    enum { KEYS = 2000, OTHER_CHANGES = 20000 };
+    const struct list_query all = { .prefix = slice_text("k"), .count_only = true };
+    struct machine m;
+    machine_init(&m);
+    set_many(&m, "k", KEYS);
+    uint64_t scan_work = list_cost(&m, statemachine_revision(m.sm), all).work;
+    set_many(&m, "other", OTHER_CHANGES);
+    struct cost cost = list_cost(&m, statemachine_revision(m.sm), all);
+    ck_assert_uint_eq(cost.n, KEYS);
+    ck_assert_uint_le(cost.work, 3 * scan_work);
     machine_fini(&m);
 }
 

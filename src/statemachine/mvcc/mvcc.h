@@ -27,6 +27,7 @@
 #define STATEMACHINE_MVCC_MVCC_H
 
 #include "claim_cache.h"
+#include "count_cache.h"
 #include "tables.h"
 
 #include <holdfast/blob.h>
@@ -115,6 +116,7 @@ struct mvcc {
      * call subtracts only the increase since then from the caller's time budget. */
     uint64_t store_work_spent;
     struct claim_cache claims; /* Lets a pop jump over the claimed jobs of a queue. */
+    struct count_cache counts; /* Recent counts of large ranges, which speed up further counts. */
 };
 
 /* Returns the position that the next change will get.  A read at this position sees all changes so

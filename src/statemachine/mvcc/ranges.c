@@ -12,6 +12,7 @@
  * keys "a/1", "a/2" and "b" are listed as "a/" and "b", and "a/2" is never visited. */
 #include "ranges.h"
 
+#include "count_cache.h"
 #include "rows.h"
 #include "tables.h"
 #include "tombstones.h"
@@ -66,6 +67,7 @@ void list_result_clear(struct list_result *result)
     kv_page_clear(&result->items);
     blob_unref(result->last);
     blob_unref(result->bound);
+    count_progress_free(result->count_progress);
     *result = (struct list_result){ 0 };
 }
 
@@ -270,6 +272,11 @@ static enum err visit(struct listing *listing, const struct walk *walk)
         return OK;
     if (listing->query->changed_only)
         return add_if_changed(listing, walk->key, &version.row);
+    /* A key that still exists, and was created before the view, existed at the view.  A count needs
+     * to know no more, so it need not look up the version that the key had then. */
+    if (listing->query->count_only && is_live &&
+        version.row.create_revision < listing->view.revision)
+        return add_entry(listing, walk->key, &version);
     if (!kv_position_before(version.row.at, listing->view))
         err = mvcc_find_before(listing->mvcc, listing->view, walk->key, version.row.at, &version,
                                listing->work);

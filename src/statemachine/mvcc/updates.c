@@ -10,6 +10,7 @@
 
 #include "claim_cache.h"
 #include "compaction.h"
+#include "count_cache.h"
 #include "tables.h"
 #include "versions.h"
 #include "work.h"
@@ -154,6 +155,8 @@ static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
     unsigned char buf[POSITION_SIZE];
     struct write_buffer *open = &mvcc->tables.open;
     ASSERT(mvcc->unfinished_changes == 0 && mvcc->horizon == mvcc->revision);
+    /* This change alters the past, so the cached counts of past revisions become wrong. */
+    count_cache_clear(&mvcc->counts);
     change->offset = mvcc->offset;
     open->inserts_old_changes = true;
     change_row_encode(change, buffer_put(open, TABLE_REVISIONS, position_encode(change->at, buf),
@@ -289,6 +292,7 @@ void mvcc_fini(struct mvcc *mvcc)
     forget_deleting_range(mvcc);
     free(mvcc->obsolete.heap);
     claim_cache_clear(&mvcc->claims);
+    count_cache_clear(&mvcc->counts);
     tables_forget_gaps(&mvcc->tables);
     buffer_clear(&mvcc->tables.open);
     buffer_clear(&mvcc->tables.sealed);

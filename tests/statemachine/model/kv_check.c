@@ -336,6 +336,15 @@ static struct kv_position random_view(struct kv_random *random, const struct mod
     return view;
 }
 
+struct kv_position read_random_view(struct kv_random *random, const struct model *model,
+                                    const struct statemachine *sm, uint64_t revision)
+{
+    struct kv_position view = random_view(random, model, statemachine_horizon(sm), revision);
+    if (view.revision > statemachine_applied_revision(sm))
+        view.sub = 0;
+    return view;
+}
+
 static struct changes_query random_changes(struct kv_random *random, uint64_t revision)
 {
     static const size_t sizes[] = { 1, 100, 3000, SIZE_MAX };
@@ -357,9 +366,7 @@ struct checked_read read_random(struct kv_random *random, const struct model *mo
     static const enum read_type types[] = { READ_GET,  READ_GET,  READ_GET,     READ_LIST,
                                             READ_LIST, READ_LIST, READ_CHANGES, READ_PROGRAM };
     struct checked_read read = { .type = types[random_below(random, 8)] };
-    read.view = random_view(random, model, statemachine_horizon(sm), revision);
-    if (read.view.revision > statemachine_applied_revision(sm))
-        read.view.sub = 0;
+    read.view = read_random_view(random, model, sm, revision);
     if (read.type == READ_GET) {
         read.key = random_key(random);
         read.value_max = random_one_in(random, 4) ? random_below(random, 20) : SIZE_MAX;

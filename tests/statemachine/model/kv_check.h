@@ -57,6 +57,9 @@ struct checked_read {
     uint64_t compacted_at_start;
 };
 
+/* Chooses a view for a read of a state machine that has reached `revision`. */
+struct kv_position read_random_view(struct kv_random *random, const struct model *model,
+                                    const struct statemachine *sm, uint64_t revision);
 /* A read of any type, of a state machine that has reached `revision`. */
 struct checked_read read_random(struct kv_random *random, const struct model *model,
                                 const struct statemachine *sm, uint64_t revision);

@@ -72,7 +72,7 @@ static struct {
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
     uint64_t clocks_behind, histories_compacted;
     uint64_t reverted, reverts_skipped, over_quota, over_charge_limit, claims, pops, touches;
-    uint64_t levels, patterns, readers;
+    uint64_t levels, patterns, readers, past_counts;
 } seen;
 
 static bool one_in(struct world *world, uint64_t n)
@@ -295,11 +295,26 @@ static void add_filters(struct world *world, struct read_in_progress *slot)
     seen.readers += query->reader != NULL;
 }
 
+/* Returns a count at a random view.  One of its bounds is always the same, so the replica can
+ * derive most of these counts from each other (src/statemachine/mvcc/counts.c). */
+static struct checked_read related_count(struct world *world, const struct statemachine *sm)
+{
+    struct checked_read read = { .type = READ_LIST, .query.count_only = true };
+    read.view = read_random_view(&world->random, &world->model, sm, statemachine_revision(sm));
+    read.query.descending = one_in(world, 2);
+    if (!one_in(world, 4))
+        read.query.after = random_key(&world->random);
+    seen.past_counts += read.view.revision <= statemachine_revision(sm);
+    return read;
+}
+
 static void read_something(struct world *world, struct replica *replica)
 {
     struct read_in_progress *slot = &replica->reads[random_below(&world->random, READS)];
     struct statemachine *sm = replica->sm;
-    if (slot->read.type == READ_NONE) {
+    if (slot->read.type == READ_NONE && one_in(world, 4)) {
+        *slot = (struct read_in_progress){ .read = related_count(world, sm) };
+    } else if (slot->read.type == READ_NONE) {
         *slot = (struct read_in_progress){ .read = read_random(&world->random, &world->model, sm,
                                                                statemachine_revision(sm)) };
         add_filters(world, slot);
@@ -705,7 +720,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.rollbacks > 0 && seen.retries_after_compaction > 0 && seen.hot_keys > 0);
     EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0 && seen.claims > 0 && seen.pops > 0);
     EXPECT(seen.over_quota > 0 && seen.over_charge_limit > 0 && seen.touches > 0);
-    EXPECT(seen.levels > 0 && seen.patterns > 0 && seen.readers > 0);
+    EXPECT(seen.levels > 0 && seen.patterns > 0 && seen.readers > 0 && seen.past_counts > 0);
 }
 
 TEST_SETTINGS(.before_all = test_log_errors_only,
