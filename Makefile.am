@@ -18,6 +18,7 @@ noinst_HEADERS = include/holdfast/address.h include/holdfast/api.h include/holdf
 	include/holdfast/descriptors.h include/holdfast/err.h include/holdfast/formats.h include/holdfast/hex.h include/holdfast/histogram.h \
 	include/holdfast/admission.h include/holdfast/http.h include/holdfast/http_client.h include/holdfast/lookup.h include/holdfast/json.h include/holdfast/json_tree.h include/holdfast/limits.h include/holdfast/lock_key.h include/holdfast/pattern.h include/holdfast/log.h include/holdfast/readonly.h \
 	include/holdfast/mapped_files.h include/holdfast/memory_limit.h include/holdfast/budget.h include/holdfast/overload.h \
+	include/holdfast/change_page.h \
 	include/holdfast/node.h include/holdfast/obstacle.h include/holdfast/op.h \
 	include/holdfast/directory_advice.h include/holdfast/protections.h \
 	include/holdfast/etcd_settings.h include/holdfast/options.h include/holdfast/panic.h include/holdfast/peer.h \

@@ -326,6 +326,7 @@ struct node_stats {
     uint64_t msgs_in[RAFT_MSG_TYPES], msgs_out[RAFT_MSG_TYPES];
     uint64_t proposals, proposal_batches, reads, read_rounds, forwarded_out, forwarded_in;
     uint64_t applied_entries, flushes, digests_agreed;
+    uint64_t watch_reads; /* Reads of the history for watches.  A shared read counts once. */
     uint64_t compactions; /* The number of log writes that have dropped old entries. */
     uint64_t snapshot_copies, snapshots_sent, snapshot_chunks_out, snapshot_bytes_out;
     uint64_t snapshots_installed, snapshots_resumed, snapshots_damaged;

@@ -404,8 +404,11 @@ struct watch_op {
     struct watch_cursor *cursor; /* The submitter sets only this field. */
 
     /* The node returns the changes to the watched keys here, oldest first. Read them with
-     * kv_page_next_change. */
+     * kv_page_next_change.  The bytes belong to `page`, so do not change or free them. */
     struct kv_page changes;
+    /* The op's reference to those changes, which other watches may share (change_page.h).  It is
+     * NULL if there are no changes. */
+    struct change_page *page;
     uint64_t oldest; /* After ERR_COMPACTED, the oldest revision at which a watch can begin. */
 
     /* The remaining fields are private to the node (src/node/requests/watches.c). */

@@ -123,6 +123,9 @@ struct worker {
     struct histogram latency[ROUTE_CLASSES];
     struct method_counts methods[METHODS_MAX];
     uint64_t errors[ERR_COUNT], rate_limited;
+    /* How often this worker has encoded changes for watches.  Reusing an encoding does not count.
+     */
+    uint64_t watch_encodings;
     unsigned slow_requests; /* The number of slow requests since the last log line about them. */
     uint64_t slow_logged_ms;
     /* Some kinds of request are refused by default for security (enum default_refusal), and the

@@ -2,6 +2,7 @@
  * op, so they stay valid when the state changes, and another thread may read them. */
 #include <holdfast/op.h>
 
+#include <holdfast/change_page.h>
 #include <holdfast/statemachine_auth.h>
 
 #include <stdlib.h>
@@ -103,7 +104,9 @@ void op_clear_result(struct op *op)
         op->leases = (struct lease_list_op){ .after = op->leases.after, .limit = op->leases.limit };
         break;
     case OP_WATCH:
-        kv_page_clear(&op->watch.changes);
+        change_page_unref(op->watch.page);
+        op->watch.page = NULL;
+        op->watch.changes = (struct kv_page){ 0 };
         break;
     case OP_INFO:
         free(op->info.view);

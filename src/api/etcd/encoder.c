@@ -11,8 +11,6 @@
 
 #include "message.h"
 
-#include <holdfast/slice.h>
-
 #include <src/api/etcd/etcd.pb-c.h>
 
 enum { TAG_SIZE = 1 };
@@ -215,4 +213,15 @@ void encode_event(struct encoder *encoder, const ProtobufCFieldDescriptor *field
     if (encoder->at != NULL)
         put_event(encoder->at + encoder->size, field->id, change);
     encoder->size += event_size(change);
+}
+
+void encode_elements(struct encoder *encoder, struct slice encoded)
+{
+    if (encoder->json != NULL) {
+        json_digits(encoder->json, NULL, encoded);
+        return;
+    }
+    if (encoder->at != NULL)
+        slice_copy(encoder->at + encoder->size, encoded);
+    encoder->size += encoded.size;
 }

@@ -17,6 +17,7 @@
 
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
+#include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
 
@@ -60,6 +61,8 @@ void encode_key_value(struct encoder *encoder, const ProtobufCFieldDescriptor *f
                       const struct kv_item *item, bool with_value);
 void encode_event(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
                   const struct kv_change *change);
+/* Appends elements of a repeated field that another encoder with the same format has written. */
+void encode_elements(struct encoder *encoder, struct slice encoded);
 
 /* Converts a stored key to etcd's KeyValue message, which points into the item's key and value. */
 Etcd__KeyValue key_value_of(const struct kv_item *item);

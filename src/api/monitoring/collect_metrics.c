@@ -58,6 +58,7 @@ static void add_worker(struct collected *collected, const struct worker *worker)
     for (size_t i = 0; i < ERR_COUNT; i++)
         collected->errors[i] += worker->errors[i];
     collected->rate_limited += worker->rate_limited;
+    collected->watch_encodings += worker->watch_encodings;
     if (worker->http == NULL)
         return;
     http_server_stats(worker->http, &http);

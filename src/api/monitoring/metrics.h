@@ -36,6 +36,7 @@ struct collected {
     struct method_counts methods[METHODS_MAX];
     struct http_stats http;
     uint64_t errors[ERR_COUNT], rate_limited, certificate_expiry_s, log_lines_dropped;
+    uint64_t watch_encodings;
     struct tracer_stats tracer;
     struct { /* etcd_metrics_derive computes these values from `status`. */
         uint64_t has_leader, is_leader, is_learner, quota_bytes;

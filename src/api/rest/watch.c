@@ -15,6 +15,7 @@
 #include "watch_format.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/change_page.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
@@ -55,6 +56,51 @@ struct watching {
     uint64_t partial_revision;
     unsigned char bounds[]; /* Holds the bytes of watch.lower, watch.upper and watch.match. */
 };
+
+/* ---- Formatting changes once for all watches that get the same page */
+
+/* Returns a new reference to the text that `encode` makes of the changes in call->op.  Another
+ * watch with the same format may have made the text.  So `encode` must use nothing of the call
+ * except the changes, the watch's format, and the position behind the changes. */
+static struct blob *shared_text(struct call *call, struct blob *(*encode)(void *call))
+{
+    const struct watching *watching = call->ctx;
+    const struct watch_format *own = &watching->format;
+    const struct change_format format = {
+        encode, { own->server_sent, own->previous, own->keys_only, own->timeline }
+    };
+    return change_page_encode(call->op.watch.page, &format, call);
+}
+
+/* Returns true if call->op has changes, and they end with a complete revision. */
+static bool has_whole_revisions(const struct call *call)
+{
+    const struct watching *watching = call->ctx;
+    return call->op.watch.page != NULL && watching->watch.next.sub == 0;
+}
+
+static struct blob *format_lines(void *arg)
+{
+    struct call *call = arg;
+    struct watching *watching = call->ctx;
+    call->worker->watch_encodings++;
+    return watch_format_changes(&watching->format, &call->op.watch.changes,
+                                watching->watch.next.revision, &watching->partial_revision);
+}
+
+/* Returns the response to a long poll that has whole revisions, without its closing brace. */
+static struct blob *format_poll(void *arg)
+{
+    struct call *call = arg;
+    const struct watching *watching = call->ctx;
+    struct json out;
+    call->worker->watch_encodings++;
+    watch_format_poll(&out, &watching->format, &call->op.watch.changes,
+                      watching->watch.next.revision);
+    struct blob *text = blob_copy(json_slice(&out));
+    json_fini(&out);
+    return text;
+}
 
 /* ---- The streaming response */
 
@@ -172,10 +218,10 @@ static void on_changes(struct call *call)
     } else if (changes->size == 0 && watching->partial_revision == 0) {
         send_text(call, watch_format_heartbeat(&watching->format, next_revision - 1, false));
     } else {
-        struct blob *text = watch_format_changes(&watching->format, changes, next_revision,
-                                                 &watching->partial_revision);
-        /* Free the node's copy of the changes now, because a slow client may take long to read the
-         * text. */
+        /* The lines of a partly sent revision depend on what this watch has sent before. */
+        bool can_share = watching->partial_revision == 0 && has_whole_revisions(call);
+        struct blob *text = can_share ? shared_text(call, format_lines) : format_lines(call);
+        /* Release the changes now, because a slow client may take long to read the text. */
         op_clear_result(&call->op);
         send_text(call, text);
     }
@@ -304,6 +350,14 @@ static void reply_polled(struct call *call)
     uint64_t next_revision = watching->watch.next.revision;
     struct json out;
     watching->format.timeline = call->node.timeline;
+    if (has_whole_revisions(call)) {
+        struct blob *text = shared_text(call, format_poll);
+        json_init(&out);
+        json_digits(&out, NULL, blob_slice(text));
+        blob_unref(text);
+        call_reply_object(call, 200, &out);
+        return;
+    }
     if (watch_format_poll(&out, &watching->format, &call->op.watch.changes, next_revision)) {
         call_reply_object(call, 200, &out);
         return;

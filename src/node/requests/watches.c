@@ -6,8 +6,9 @@
  * the lookup costs no more for ten thousand watches on a range than for one.
  *
  * The watches of a matching topic then take turns reading their changes, starting at the noted
- * revision.  Each watch request completes with the changes that it has read.  To get later changes,
- * the API handler submits a new request. */
+ * revision.  Watches at the same position share one read (watch_reads.h).  Each watch request
+ * completes with the changes that it has read.  To get later changes, the API handler submits a new
+ * request. */
 
 #include "watches.h"
 
@@ -17,10 +18,12 @@
 #include "access.h"
 #include "history_retention.h"
 #include "range_index.h"
+#include "watch_reads.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
+#include <holdfast/change_page.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
@@ -97,6 +100,7 @@ struct watches {
     /* The value of statemachine_auth_version when the permissions of all watches were last
      * checked. */
     uint64_t auth_version;
+    struct watch_reads recent_reads; /* It is empty unless some watch is due to read its changes. */
 };
 
 void watches_start(struct node *node)
@@ -178,8 +182,11 @@ static void done(struct node *node, struct op *op, enum err err)
 {
     if (err == OK)
         err = access_check(node, op);
-    if (err != OK)
-        kv_page_clear(&op->watch.changes);
+    if (err != OK) {
+        change_page_unref(op->watch.page);
+        op->watch.page = NULL;
+    }
+    op->watch.changes = *change_page_changes(op->watch.page);
     TAILQ_REMOVE(&node->watches->ops, op, link);
     node->watches->n--;
     op->watch.oldest = statemachine_oldest_changes(node->sm);
@@ -240,25 +247,16 @@ static bool is_overdue(struct node *node, const struct op *op)
 static void take_turn(struct node *node, struct op *op, uint64_t budget)
 {
     struct watch_cursor *cursor = op->watch.cursor;
-    const struct changes_query query = {
-        .lower = cursor->lower,
-        .upper = cursor->upper,
-        .match = cursor->match,
-        .keys_only = cursor->keys_only,
-        .previous_from = cursor->previous ? cursor->previous_from : 0,
-        .bytes_max = WATCH_BYTES,
-        .revision_bytes_max = WATCH_REVISION_BYTES,
-        .work_max = budget,
-    };
     leave(node->watches, op);
     enum err err =
-        statemachine_changes(node->sm, &query, &cursor->next, &op->watch.changes, &node->work);
+        watch_reads_next(&node->watches->recent_reads, node, cursor, budget, &op->watch.page);
+    size_t size = change_page_changes(op->watch.page)->size;
     bool is_behind = cursor->next.revision <= statemachine_applied_revision(node->sm);
-    uint64_t send_work = WORK_COMPLETE + op->watch.changes.size / SENT_PER_WORK;
+    uint64_t send_work = WORK_COMPLETE + size / SENT_PER_WORK;
     node->work = excess(node->work, send_work);
     if (err == OK && is_behind)
         retention_hold(node, cursor->next.revision - 1);
-    if (err != OK || op->watch.changes.size > 0 || is_at_end(node, cursor) || is_overdue(node, op))
+    if (err != OK || size > 0 || is_at_end(node, cursor) || is_overdue(node, op))
         done(node, op, err);
     else if (is_behind)
         TAILQ_INSERT_TAIL(&node->watches->behind, op, watch.link);
@@ -315,6 +313,8 @@ void watches_run(struct node *node)
     if (has_undispatched(node) || !TAILQ_EMPTY(&all->topics) || !TAILQ_EMPTY(&all->submitted) ||
         !TAILQ_EMPTY(&all->behind))
         node_wake(node);
+    else
+        watch_reads_clear(&all->recent_reads);
 }
 
 /* ---- events */
@@ -435,4 +435,5 @@ uint64_t watches_deadline(const struct node *node)
 void watches_fini(struct node *node)
 {
     watches_scan(node, UINT64_MAX);
+    watch_reads_clear(&node->watches->recent_reads);
 }

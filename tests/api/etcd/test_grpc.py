@@ -4,9 +4,10 @@ import struct
 import threading
 
 from support import grpc_client as g, overload
-from support.cluster import PATIENT, STABLE_LEADER, Cluster, SharedCluster, main, wait_for
+from support.cluster import PATIENT, STABLE_LEADER, Cluster, SharedCluster, main, metrics, series, wait_for
 from support.etcd_channels import WithChannels, under
 from support.hostile import CHECK_MEMORY, MIB, private_bytes
+from support.watcher import Watch
 
 
 class OneNode(WithChannels, SharedCluster):
@@ -54,6 +55,38 @@ class OneNode(WithChannels, SharedCluster):
             response = watch.receive()
             seen[response.get("watch_id", 0)] += [event["kv"]["mod_revision"] for event in response["events"]]
         self.assertEqual(seen, [revisions] * 50)
+
+    def test_an_event_is_read_and_encoded_once_for_all_watchers(self):
+        def counters():
+            values = series(metrics(node))
+            return [values[f"holdfast_watch_{name}_total"] for name in ("reads", "encodings")]
+
+        def received(stream, n):
+            return {message.get("watch_id", 0): message["events"] for message in (stream.receive() for _ in range(n))}
+
+        node, channel, key = self.cluster.nodes[0], self.connect(), b"shared"
+        channel.call(g.PUT, key=key, value=b"0")
+        wait_for("the watchers of other tests have ended", lambda: series(metrics(node))["holdfast_watches"] == 0)
+        # Neighbouring watchers differ in their options, and must not get each other's bytes.
+        kinds = [{}, {"prev_kv": 1}, {"filters": [0]}]
+        streams = [self.watch(self.connect(), *({"key": key, **kind} for kind in kinds * 10)) for _ in range(2)]
+        lines = [self.enterContext(Watch(node, key=key, keys_only=i % 2)) for i in range(20)]
+        wait_for("all watchers wait", lambda: series(metrics(node))["holdfast_watches"] == 80)
+        before = counters()
+        revision = channel.call(g.TXN, success=[{"request_put": {"key": key, "value": b"1"}}])["header"]["revision"]
+        for stream in streams:
+            events = received(stream, 20)
+            self.assertEqual(sorted(events), [i for i in range(30) if i % 3 != 2])
+            for watch_id, (event,) in events.items():
+                self.assertEqual((event["kv"]["value"], event.get("prev_kv", {}).get("value")),
+                                 (b"1", b"0" if watch_id % 3 == 1 else None))
+        for i, watch in enumerate(lines):
+            at, (event,) = watch.next()
+            self.assertEqual((at, event.get("value")), (revision, None if i % 2 else "1"))
+        reads, encodings = (after - earlier for after, earlier in zip(counters(), before))
+        # There are three queries, and four formats.  The leader's own entries may come in between, and each of two
+        # HTTP threads may encode a page.
+        self.assertTrue(3 <= reads <= 3 * 2 and 4 <= encodings <= 4 * 4, (reads, encodings))
 
     def test_progress_notifications_are_in_revision_order_with_events(self):
         writer, stopping = self.connect(), threading.Event()

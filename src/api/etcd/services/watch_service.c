@@ -2,7 +2,8 @@
  * stream, and each watcher reports the changes in one key range.
  *
  * A watcher is a cursor into the stored history of changes.  It asks the node for the next page of
- * changes, sends them as events, and asks again.
+ * changes, sends them as events, and asks again.  Watchers that get the same page also share its
+ * encoded events (change_page.h), so only the few other fields of a response are encoded for each.
  *
  * A slow client must not cost memory.  So if the client has not read its earlier responses, the
  * watcher drops the page and moves its cursor back.  The watcher is then *stalled*, and reads the
@@ -31,8 +32,11 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/change_page.h>
 #include <holdfast/err.h>
 #include <holdfast/grpc.h>
+#include <holdfast/json.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
@@ -188,20 +192,22 @@ static void refuse(struct call *call, const char *why)
 /* The events that one stream_write sends.  They are consecutive, come from one page of changes, and
  * belong to one message. */
 struct piece {
+    struct call *stream;
     const struct event_format *format;
-    const struct kv_page *changes;
+    struct change_page *changes;
     size_t from; /* The byte offset in `changes` at which the events begin. */
     uint64_t n, bytes;
+    struct slice events; /* The encoded events.  They are set only while the piece is written. */
     /* If these events begin a new message, this holds the message's fields other than the events.
      * Otherwise it is NULL. */
     const Etcd__WatchResponse *head;
     bool ends_message;
 };
 
-static bool next_event(const struct event_format *format, const struct kv_page *changes, size_t *at,
+static bool next_event(const struct event_format *format, struct change_page *changes, size_t *at,
                        struct kv_change *out)
 {
-    while (kv_page_next_change(changes, at, out))
+    while (kv_page_next_change(change_page_changes(changes), at, out))
         if (!(out->deleted ? format->no_deletes : format->no_puts))
             return true;
     return false;
@@ -210,7 +216,7 @@ static bool next_event(const struct event_format *format, const struct kv_page *
 /* Returns the revision of the first change that passes the watcher's filters, or UINT64_MAX if none
  * does. */
 static uint64_t events_first_revision(const struct event_format *format,
-                                      const struct kv_page *changes)
+                                      struct change_page *changes)
 {
     struct kv_change change;
     return next_event(format, changes, &(size_t){ 0 }, &change) ? change.item.revision : UINT64_MAX;
@@ -235,7 +241,7 @@ static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_ma
 
 /* Counts the events in one page of changes, and adds their number to `batch->n` and their size to
  * `batch->bytes`.  This works even if the page was read without values. */
-static void events_measure(const struct event_format *format, const struct kv_page *changes,
+static void events_measure(const struct event_format *format, struct change_page *changes,
                            struct event_batch *batch)
 {
     struct piece all = { .format = format, .changes = changes };
@@ -244,24 +250,63 @@ static void events_measure(const struct event_format *format, const struct kv_pa
     batch->bytes += all.bytes;
 }
 
+static const ProtobufCFieldDescriptor *events_field(void)
+{
+    enum { EVENTS_FIELD_NUMBER = 11 }; /* The number of WatchResponse.events in etcd.proto. */
+    return protobuf_c_message_descriptor_get_field(&etcd__watch_response__descriptor,
+                                                   EVENTS_FIELD_NUMBER);
+}
+
+static void write_events(struct encoder *encoder, const struct piece *piece)
+{
+    const ProtobufCFieldDescriptor *field = events_field();
+    struct kv_change change;
+    size_t at = piece->from;
+    piece->stream->worker->watch_encodings++;
+    for (uint64_t i = 0; i < piece->n; i++)
+        if (next_event(piece->format, piece->changes, &at, &change))
+            encode_event(encoder, field, &change);
+}
+
+static struct blob *events_as_protobuf(void *arg)
+{
+    const struct piece *piece = arg;
+    struct blob *bytes = blob_new(piece->bytes);
+    write_events(&(struct encoder){ .at = bytes->data }, piece);
+    return bytes;
+}
+
+static struct blob *events_as_json(void *piece)
+{
+    struct json out;
+    json_init(&out);
+    write_events(&(struct encoder){ .json = &out }, piece);
+    struct blob *text = blob_copy(json_slice(&out));
+    json_fini(&out);
+    return text;
+}
+
+/* Returns a new reference to the encoded events of `piece`.  Another watcher may have encoded
+ * them. */
+static struct blob *encoded_events(struct piece *piece)
+{
+    const struct change_format format = {
+        .encode = piece->stream->rpc->grpc != NULL ? events_as_protobuf : events_as_json,
+        .settings = { piece->format->no_puts, piece->format->no_deletes, piece->from, piece->n },
+    };
+    return change_page_encode(piece->changes, &format, piece);
+}
+
 static void encode_piece(struct encoder *encoder, const void *arg)
 {
     const struct piece *piece = arg;
-    const ProtobufCFieldDescriptor *events = protobuf_c_message_descriptor_get_field_by_name(
-        &etcd__watch_response__descriptor, "events");
-    struct kv_change change;
-    size_t at = piece->from;
     if (piece->head != NULL) {
         stream_encode_open(encoder, &piece->head->base);
-        encode_open_list(encoder, events);
+        encode_open_list(encoder, events_field());
     }
-    for (uint64_t i = 0; i < piece->n; i++) {
-        if (!next_event(piece->format, piece->changes, &at, &change))
-            break;
-        encode_event(encoder, events, &change);
-    }
+    encode_elements(encoder, piece->events);
     if (piece->ends_message) {
-        encode_close_list(encoder, events);
+        encode_close_list(encoder, events_field());
         stream_encode_close(encoder);
     }
 }
@@ -280,7 +325,10 @@ static void send_piece(struct call *stream, struct piece piece, struct event_bat
                               (piece.format->fragments ? piece.bytes : batch->bytes);
     }
     piece.ends_message = piece.format->fragments || is_last;
+    struct blob *events = encoded_events(&piece);
+    piece.events = blob_slice(events);
     stream_write(stream, batch->message_size, encode_piece, &piece);
+    blob_unref(events);
     batch->n -= piece.n;
     batch->bytes -= piece.bytes;
     if (piece.ends_message)
@@ -291,10 +339,10 @@ static void send_piece(struct call *stream, struct piece piece, struct event_bat
  * their number and size in `batch`.  The caller must send nothing else on the stream until batch->n
  * has dropped to 0.  The stream fails if the size of the events no longer matches `batch`. */
 static void events_send(struct call *stream, const struct event_format *format,
-                        const struct kv_page *changes, struct event_batch *batch)
+                        struct change_page *changes, struct event_batch *batch)
 {
     for (size_t at = 0; batch->n > 0;) {
-        struct piece piece = { .format = format, .changes = changes, .from = at };
+        struct piece piece = { .stream = stream, .format = format, .changes = changes, .from = at };
         at = measure_piece(&piece, batch->end, format->fragments ? FRAGMENT_BYTES : UINT64_MAX);
         if (piece.n == 0)
             return;
@@ -446,12 +494,12 @@ static void begin_batch(struct watcher *watcher, uint64_t end)
 /* Sends the client as many events from `changes` as it may get now.  `first` is the revision of the
  * first event.  Returns the revision from which the watcher must read next, which is `first` if
  * nothing was sent. */
-static uint64_t deliver(struct watcher *watcher, const struct kv_page *changes, uint64_t first)
+static uint64_t deliver(struct watcher *watcher, struct change_page *changes, uint64_t first)
 {
     struct watching *watching = watching_of(watcher);
     uint64_t end = watcher->cursor.next.revision;
     if (watching->sender != NULL || stream_is_behind(watcher->stream) ||
-        !stream_fits(watcher->stream, changes->size)) {
+        !stream_fits(watcher->stream, change_page_changes(changes)->size)) {
         move_to_list(watcher, &watching->stalled);
         return first;
     }
@@ -506,7 +554,7 @@ static void end_sending(struct watcher *watcher)
  * This function adds one page of changes to the size.  After the last page, it moves the cursor
  * back for the second pass, which includes the values.  Returns false if the watcher was
  * cancelled. */
-static bool on_page_measured(struct watcher *watcher, const struct kv_page *changes)
+static bool on_page_measured(struct watcher *watcher, struct change_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
     events_measure(&watcher->format, changes, batch);
@@ -528,10 +576,10 @@ static bool on_page_measured(struct watcher *watcher, const struct kv_page *chan
 /* Sends the client one page of changes, from a revision that is too large for a single page.
  * Returns false if the stream's output is full, so that the watcher must not read the next page
  * yet.  on_ready resumes the watcher once there is room. */
-static bool on_page_to_send(struct watcher *watcher, const struct kv_page *changes)
+static bool on_page_to_send(struct watcher *watcher, struct change_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
-    if (!stream_fits(watcher->stream, changes->size)) {
+    if (!stream_fits(watcher->stream, change_page_changes(changes)->size)) {
         watcher->cursor.next = watcher->read_from;
         return false;
     }
@@ -575,7 +623,7 @@ static void on_read_failed(struct watcher *watcher, enum err err)
     }
 }
 
-static bool on_page(struct watcher *watcher, const struct kv_page *changes)
+static bool on_page(struct watcher *watcher, struct change_page *changes)
 {
     uint64_t first = events_first_revision(&watcher->format, changes);
     if (first != UINT64_MAX)
@@ -594,18 +642,19 @@ static void on_changes(struct call *call)
         on_read_failed(watcher, call->op.err);
         return;
     }
-    /* Move the page of changes out of call->op, so that it can be freed below.  Otherwise it would
-     * stay allocated until the watcher's next read, which may have to wait. */
-    struct kv_page changes = call->op.watch.changes;
-    call->op.watch.changes = (struct kv_page){ 0 };
+    /* Take the reference to the changes out of call->op, so that it can be released below.  The page
+     * would otherwise stay allocated until the watcher's next read, which may have to wait. */
+    struct change_page *changes = call->op.watch.page;
+    call->op.watch.page = NULL;
+    op_clear_result(&call->op);
     bool reads_on;
     if (watching_of(watcher)->sender != watcher)
-        reads_on = on_page(watcher, &changes);
+        reads_on = on_page(watcher, changes);
     else if (watcher->cursor.keys_only)
-        reads_on = on_page_measured(watcher, &changes);
+        reads_on = on_page_measured(watcher, changes);
     else
-        reads_on = on_page_to_send(watcher, &changes);
-    kv_page_clear(&changes);
+        reads_on = on_page_to_send(watcher, changes);
+    change_page_unref(changes);
     if (reads_on)
         read_changes(watcher);
 }

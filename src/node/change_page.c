@@ -1,0 +1,85 @@
+/* change_page.c - counts the references to a shared page of changes, and stores its encodings.
+ *
+ * The changes never change, and a slot for an encoding is filled only once, atomically.  So the
+ * HTTP threads can share a page without a lock. */
+#include <holdfast/change_page.h>
+
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+struct encoding {
+    struct change_format format;
+    struct blob *bytes;
+};
+
+struct change_page {
+    atomic_uint references;
+    struct kv_page changes;
+    /* The filled slots come first, and the others are NULL. */
+    _Atomic(struct encoding *) encodings[CHANGE_PAGE_ENCODINGS_MAX];
+};
+
+struct change_page *change_page_new(struct kv_page changes)
+{
+    struct change_page *page = memory_new(sizeof *page);
+    atomic_init(&page->references, 1);
+    page->changes = changes;
+    return page;
+}
+
+struct change_page *change_page_ref(struct change_page *page)
+{
+    atomic_fetch_add_explicit(&page->references, 1, memory_order_relaxed);
+    return page;
+}
+
+static void free_encoding(struct encoding *encoding)
+{
+    if (encoding != NULL)
+        blob_unref(encoding->bytes);
+    free(encoding);
+}
+
+void change_page_unref(struct change_page *page)
+{
+    if (page == NULL || atomic_fetch_sub_explicit(&page->references, 1, memory_order_acq_rel) > 1)
+        return;
+    for (int i = 0; i < CHANGE_PAGE_ENCODINGS_MAX; i++)
+        free_encoding(atomic_load(&page->encodings[i]));
+    kv_page_clear(&page->changes);
+    free(page);
+}
+
+const struct kv_page *change_page_changes(const struct change_page *page)
+{
+    static const struct kv_page no_changes;
+    return page != NULL ? &page->changes : &no_changes;
+}
+
+static bool is_same_format(const struct change_format *a, const struct change_format *b)
+{
+    return a->encode == b->encode && memcmp(a->settings, b->settings, sizeof a->settings) == 0;
+}
+
+struct blob *change_page_encode(struct change_page *page, const struct change_format *format,
+                                void *arg)
+{
+    int slot = 0;
+    for (; slot < CHANGE_PAGE_ENCODINGS_MAX; slot++) {
+        struct encoding *stored = atomic_load(&page->encodings[slot]);
+        if (stored == NULL)
+            break;
+        if (is_same_format(&stored->format, format))
+            return blob_ref(stored->bytes);
+    }
+    struct blob *bytes = format->encode(arg);
+    if (slot == CHANGE_PAGE_ENCODINGS_MAX)
+        return bytes;
+    struct encoding *encoding = memory_new(sizeof *encoding), *empty = NULL;
+    *encoding = (struct encoding){ *format, blob_ref(bytes) };
+    /* If another thread has filled the slot meanwhile, a later call can store this format. */
+    if (!atomic_compare_exchange_strong(&page->encodings[slot], &empty, encoding))
+        free_encoding(encoding);
+    return bytes;
+}

@@ -1,0 +1,113 @@
+/* watch_reads.c - remembers the latest reads of changes, so that other watches can reuse them.
+ *
+ * A read is reused only while the state is unchanged.  An older read would still be correct, but it
+ * would lack the newest changes.  A watch that has fallen behind must get those in the same page,
+ * because it catches up only by sending larger pages. */
+#include "watch_reads.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/limits.h>
+#include <holdfast/slice.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/statemachine_reads.h>
+
+static unsigned count_kept(const struct watch_reads *recent)
+{
+    return recent->n_made < WATCH_READS_KEPT ? recent->n_made : WATCH_READS_KEPT;
+}
+
+static void forget(struct watch_read *read)
+{
+    blob_unref(read->lower);
+    blob_unref(read->upper);
+    blob_unref(read->match);
+    change_page_unref(read->page);
+    *read = (struct watch_read){ 0 };
+}
+
+void watch_reads_clear(struct watch_reads *recent)
+{
+    for (unsigned i = 0; i < count_kept(recent); i++)
+        forget(&recent->reads[i]);
+    recent->n_made = 0;
+}
+
+static void clear_if_state_changed(struct watch_reads *recent, const struct statemachine *sm)
+{
+    if (recent->applied != statemachine_applied(sm) || recent->horizon != statemachine_horizon(sm))
+        watch_reads_clear(recent);
+    recent->applied = statemachine_applied(sm);
+    recent->horizon = statemachine_horizon(sm);
+}
+
+static const struct watch_read *find(const struct watch_reads *recent,
+                                     const struct changes_query *query, struct kv_position from)
+{
+    for (unsigned i = 0; i < count_kept(recent); i++) {
+        const struct watch_read *read = &recent->reads[i];
+        if (read->from.revision == from.revision && read->from.sub == from.sub &&
+            read->keys_only == query->keys_only && read->previous_from == query->previous_from &&
+            slice_equal(blob_slice(read->lower), query->lower) &&
+            slice_equal(blob_slice(read->upper), query->upper) &&
+            slice_equal(blob_slice(read->match), query->match))
+            return read;
+    }
+    return NULL;
+}
+
+/* Reads the changes from the state machine, and remembers them in place of the oldest read. */
+static enum err read_anew(struct watch_reads *recent, struct node *node,
+                          const struct changes_query *query, struct kv_position from,
+                          const struct watch_read **out)
+{
+    struct kv_page changes = { 0 };
+    struct kv_position to = from;
+    node->stats.watch_reads++;
+    enum err err = statemachine_changes(node->sm, query, &to, &changes, &node->work);
+    if (err != OK) {
+        kv_page_clear(&changes);
+        return err;
+    }
+    struct watch_read *read = &recent->reads[recent->n_made % WATCH_READS_KEPT];
+    recent->n_made++;
+    forget(read);
+    *read = (struct watch_read){ .lower = blob_copy(query->lower),
+                                 .upper = blob_copy(query->upper),
+                                 .match = blob_copy(query->match),
+                                 .keys_only = query->keys_only,
+                                 .previous_from = query->previous_from,
+                                 .from = from,
+                                 .to = to,
+                                 .page = changes.size > 0 ? change_page_new(changes) : NULL };
+    *out = read;
+    return OK;
+}
+
+enum err watch_reads_next(struct watch_reads *recent, struct node *node,
+                          struct watch_cursor *cursor, uint64_t work_max, struct change_page **page)
+{
+    /* Watches that began at different times differ in `previous_from`.  All values up to the
+     * cursor's revision have the same effect, so use one of them for all such watches. */
+    uint64_t previous_from = max_u64(cursor->previous_from, cursor->next.revision);
+    const struct changes_query query = {
+        .lower = cursor->lower,
+        .upper = cursor->upper,
+        .match = cursor->match,
+        .keys_only = cursor->keys_only,
+        .previous_from = cursor->previous ? previous_from : 0,
+        .bytes_max = WATCH_BYTES,
+        .revision_bytes_max = WATCH_REVISION_BYTES,
+        .work_max = work_max,
+    };
+    *page = NULL;
+    clear_if_state_changed(recent, node->sm);
+    const struct watch_read *read = find(recent, &query, cursor->next);
+    enum err err = read == NULL ? read_anew(recent, node, &query, cursor->next, &read) : OK;
+    if (err != OK)
+        return err;
+    cursor->next = read->to;
+    if (read->page != NULL)
+        *page = change_page_ref(read->page);
+    return OK;
+}
