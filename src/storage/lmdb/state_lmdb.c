@@ -27,8 +27,10 @@
 #include "pinned_pages.h"
 #include "prefetch.h"
 #include "state_env.h"
+#include "warm_rows.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/clock.h>
 #include <holdfast/data_directory.h>
 #include <holdfast/err.h>
 #include <holdfast/job_queue.h>
@@ -94,6 +96,7 @@ struct state_lmdb {
     struct blob **copies;
     size_t copies_capacity;
     struct parts_reader parts;
+    struct warm_rows warm_rows;
     bool reading;
     /* True for a read-only store from state_lmdb_view_open, which must close `txn` and `env`
      * itself. */
@@ -446,6 +449,19 @@ static enum err check_absent(struct state_lmdb *state, enum state_table table, s
     return err != OK || code == MDB_NOTFOUND ? err : lmdb_err(code);
 }
 
+/* Returns true if a get of `key` would wait for the disk.  The prefetcher then loads the page. */
+static bool prefetch_if_cold(struct state_lmdb *state, enum state_table table, struct slice key)
+{
+    uint64_t now_ms = clock_monotonic_us() / 1000;
+    if (warm_rows_has(&state->warm_rows, table, key, now_ms))
+        return false;
+    bool is_cold = prefetch_row(&state->prefetcher, state->env, state->txn, table, key);
+    state->base.waited_us += page_waits_note(key.data);
+    if (!is_cold)
+        warm_rows_add(&state->warm_rows, table, key, now_ms);
+    return is_cold;
+}
+
 static enum err state_get(struct state_store *store, enum state_table table, struct slice key,
                           struct slice *value)
 {
@@ -454,15 +470,18 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     if (key.size == 0) /* No row has an empty key, and LMDB would reject it as invalid. */
         return ERR_NOT_FOUND;
     page_waits_begin();
-    if (store->no_wait && store->exceeds_memory) {
-        bool is_cold = prefetch_row(&state->prefetcher, state->env, state->txn, table, key);
-        store->waited_us += page_waits_note(key.data);
-        if (is_cold)
-            return ERR_OVERLOADED;
-    }
+    bool checks_pages = store->no_wait && store->exceeds_memory;
+    if (checks_pages && prefetch_if_cold(state, table, key))
+        return ERR_OVERLOADED;
+    /* A row that has passed the check is in memory, so asking the kernel to read it ahead would
+     * only cost a system call. */
+    struct readahead *parts_readahead = state->parts.readahead;
+    if (checks_pages && key.size <= KEY_SEGMENT_SIZE)
+        state->parts.readahead = NULL;
     struct slice stored;
     struct blob *copy = NULL;
     int code = table_get(state->txn, state->env->dbis, table, key, &stored, &copy, &state->parts);
+    state->parts.readahead = parts_readahead;
     if (copy != NULL)
         keep_copy(state, copy);
     enum err err = code == MDB_NOTFOUND ? check_absent(state, table, key) : OK;

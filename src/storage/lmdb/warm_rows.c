@@ -1,0 +1,20 @@
+/* warm_rows.c - a hash table of the rows that were recently found in the page cache.  It stores
+ * only a hash of each key, because a collision can at worst cause one wait for the disk. */
+#include "warm_rows.h"
+
+#include <holdfast/checksum.h>
+
+void warm_rows_add(struct warm_rows *rows, enum state_table table, struct slice key,
+                   uint64_t now_ms)
+{
+    uint64_t hash = checksum(table, key);
+    rows->slots[hash % WARM_ROWS_MAX] = (struct warm_row){ hash, now_ms + WARM_ROW_MS };
+}
+
+bool warm_rows_has(const struct warm_rows *rows, enum state_table table, struct slice key,
+                   uint64_t now_ms)
+{
+    uint64_t hash = checksum(table, key);
+    const struct warm_row *slot = &rows->slots[hash % WARM_ROWS_MAX];
+    return slot->hash == hash && now_ms < slot->until_ms;
+}

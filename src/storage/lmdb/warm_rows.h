@@ -1,0 +1,36 @@
+/* warm_rows.h - remembers the rows whose pages were recently found in the page cache.
+ *
+ * In a state that is larger than memory, a get first asks the kernel whether the row's pages are
+ * cached (prefetch.h).  That check costs about as much as the get.  A row that was cached a moment
+ * ago almost certainly still is, so a frequently read row needs the check only now and then.
+ *
+ * The answers are only hints.  After a wrong one, the event loop waits for the disk once. */
+#ifndef STORAGE_LMDB_WARM_ROWS_H
+#define STORAGE_LMDB_WARM_ROWS_H
+
+#include <holdfast/slice.h>
+#include <holdfast/state_store.h>
+
+enum {
+    WARM_ROWS_MAX = 16 * 1024,
+    /* How long a row counts as cached after a check.  The kernel evicts the pages that were used
+     * longest ago, and rarely replaces all of its cache in this time. */
+    WARM_ROW_MS = 1000,
+};
+
+/* A hash table in which a new row replaces the row in its slot.  A zeroed struct is empty. */
+struct warm_rows {
+    struct warm_row {
+        uint64_t hash; /* The hash of the row's table and key. */
+        uint64_t until_ms;
+    } slots[WARM_ROWS_MAX];
+};
+
+/* Records that all pages of the row were in the page cache at the monotonic time `now_ms`. */
+void warm_rows_add(struct warm_rows *rows, enum state_table table, struct slice key,
+                   uint64_t now_ms);
+/* Returns true if the row was added less than WARM_ROW_MS ago, and has not been replaced. */
+bool warm_rows_has(const struct warm_rows *rows, enum state_table table, struct slice key,
+                   uint64_t now_ms);
+
+#endif
