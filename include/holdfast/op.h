@@ -410,6 +410,7 @@ struct watch_op {
      * NULL if there are no changes. */
     struct change_page *page;
     uint64_t oldest; /* After ERR_COMPACTED, the oldest revision at which a watch can begin. */
+    raft_term term;  /* The node's current term, so that the submitter needs no `status` for it. */
 
     /* The remaining fields are private to the node (src/node/requests/watches.c). */
     struct topic *topic;

@@ -70,14 +70,19 @@ uint64_t rpc_revision(const struct node_status *status)
     return status->catching_up ? 0 : status->revision;
 }
 
-Etcd__Header rpc_header(struct call *call, uint64_t revision)
+Etcd__Header rpc_header_in_term(const struct call *call, uint64_t revision, uint64_t term)
 {
     Etcd__Header header = ETCD__HEADER__INIT;
     header.cluster_id = call->worker->api->identity.cluster;
     header.member_id = call->worker->api->identity.id;
     header.revision = (int64_t)revision;
-    header.raft_term = call_node(call)->term;
+    header.raft_term = term;
     return header;
+}
+
+Etcd__Header rpc_header(struct call *call, uint64_t revision)
+{
+    return rpc_header_in_term(call, revision, call_node(call)->term);
 }
 
 void rpc_count_end(struct call *call, enum grpc_code code)

@@ -108,6 +108,9 @@ bool rpc_failed(struct call *call, uint32_t n_results);
  * clients never see an outdated revision. */
 uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
+/* Like rpc_header, for a caller that knows the node's Raft term.  On a stream, rpc_header has to
+ * ask the node for its whole status, which is too slow to do for each event of a watch. */
+Etcd__Header rpc_header_in_term(const struct call *call, uint64_t revision, uint64_t term);
 /* Returns the address of the `header` field of any response message.  The field must come first in
  * the message, as it does in all of etcd's responses. */
 Etcd__Header **rpc_header_slot(void *response);

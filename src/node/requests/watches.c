@@ -190,6 +190,7 @@ static void done(struct node *node, struct op *op, enum err err)
     TAILQ_REMOVE(&node->watches->ops, op, link);
     node->watches->n--;
     op->watch.oldest = statemachine_oldest_changes(node->sm);
+    op->watch.term = node->term;
     node_complete(node, op, err);
     node_damaged(node, err);
 }

@@ -66,6 +66,7 @@ struct event_format {
 /* The events of one WatchResponse.  They may come from several pages of changes. */
 struct event_batch {
     uint64_t end;      /* The response has only events with a revision below `end`. */
+    uint64_t term;     /* The Raft term for the response's header. */
     uint64_t n, bytes; /* The number of events that are not sent yet, and their size in protobuf. */
     /* The total size of the message that is partly sent, or 0 between messages. */
     uint64_t message_size;
@@ -313,7 +314,7 @@ static void encode_piece(struct encoder *encoder, const void *arg)
 
 static void send_piece(struct call *stream, struct piece piece, struct event_batch *batch)
 {
-    Etcd__Header header = rpc_header(stream, batch->end - 1);
+    Etcd__Header header = rpc_header_in_term(stream, batch->end - 1, batch->term);
     Etcd__WatchResponse head = ETCD__WATCH_RESPONSE__INIT;
     bool is_last = piece.n == batch->n;
     if (batch->message_size == 0) {
@@ -486,7 +487,7 @@ static void move_cursor(struct watcher *watcher, uint64_t revision)
 static void begin_batch(struct watcher *watcher, uint64_t end)
 {
     struct watching *watching = watching_of(watcher);
-    watching->batch = (struct event_batch){ .end = end };
+    watching->batch = (struct event_batch){ .end = end, .term = watcher->call->op.watch.term };
     postpone_notification(watcher);
     watching->sent_revision = max_u64(watching->sent_revision, end - 1);
 }
@@ -642,8 +643,8 @@ static void on_changes(struct call *call)
         on_read_failed(watcher, call->op.err);
         return;
     }
-    /* Take the reference to the changes out of call->op, so that it can be released below.  The page
-     * would otherwise stay allocated until the watcher's next read, which may have to wait. */
+    /* Take the reference to the changes out of call->op, so that it can be released below.  The
+     * page would otherwise stay allocated until the watcher's next read, which may have to wait. */
     struct change_page *changes = call->op.watch.page;
     call->op.watch.page = NULL;
     op_clear_result(&call->op);
