@@ -74,6 +74,8 @@ enum { KV_ITEM_OVERHEAD = 40 };
 void kv_page_add(struct kv_page *page, const struct kv_item *item);
 void kv_page_add_change(struct kv_page *page, const struct kv_change *change);
 void kv_page_append(struct kv_page *page, struct slice encoded);
+/* Lets `page` grow to `size` bytes without moving its content again. */
+void kv_page_reserve(struct kv_page *page, size_t size);
 /* Frees the page's buffer, and leaves the page empty and ready for reuse. */
 void kv_page_clear(struct kv_page *page);
 

@@ -14,13 +14,20 @@
 
 enum { CAPACITY_MIN = 256, FLAG_HAS_VALUE = 1 << 0, FLAG_PREVIOUS_FOLLOWS = 1 << 1 };
 
+void kv_page_reserve(struct kv_page *page, size_t size)
+{
+    if (size <= page->capacity)
+        return;
+    page->capacity = size;
+    page->bytes = memory_grow(page->bytes, size, 1);
+}
+
 static struct writer reserve(struct kv_page *page, size_t size)
 {
     size_t needed = page->size + size;
     if (needed > page->capacity) {
         size_t grown = page->capacity + page->capacity / 2 + CAPACITY_MIN;
-        page->capacity = needed > grown ? needed : grown;
-        page->bytes = memory_grow(page->bytes, page->capacity, 1);
+        kv_page_reserve(page, needed > grown ? needed : grown);
     }
     struct writer writer = writer_of(page->bytes + page->size, size);
     page->size = needed;

@@ -271,3 +271,29 @@ TEST(a_page_is_bounded_in_bytes)
     }
     machine_fini(&m);
 }
+
+/* Each growth of a page may copy the page's content. */
+TEST(a_large_page_is_copied_little_while_it_grows)
+{
+    enum { KEYS = 200, VALUE_SIZE = 2000, PAGE_SIZE_MAX = 256 * 1024 };
+    static char value[VALUE_SIZE + 1];
+    const struct list_query query = { .limit = 500, .bytes_max = PAGE_SIZE_MAX };
+    struct list_result result = { 0 };
+    struct machine m;
+    size_t copied = 0;
+    machine_init(&m);
+    memset(value, 'v', VALUE_SIZE);
+    apply_to_many(&m, op_set("", value), "k", KEYS);
+    while (!result.complete) {
+        const struct kv_page before = result.items;
+        ck_assert_int_eq(
+            statemachine_list(m.sm, latest_view(&m), &query, &result, &(uint64_t){ 1 }), OK);
+        if (result.items.capacity != before.capacity)
+            copied += before.size;
+    }
+    ck_assert(result.more);
+    ck_assert_uint_le(copied, result.items.size / 4);
+    ck_assert_uint_le(result.items.capacity, PAGE_SIZE_MAX);
+    list_result_clear(&result);
+    machine_fini(&m);
+}

@@ -140,13 +140,37 @@ static void skip_folder(struct listing *listing, struct slice folder)
 
 /* ---- visiting one key */
 
+static size_t bytes_max_of(const struct list_query *query)
+{
+    return query->bytes_max > 0 ? query->bytes_max : PAGE_BYTES_MAX;
+}
+
+/* Makes room for the next item, of `item_size` bytes.  A page that grows in small steps is copied
+ * at most of those steps.  So once a page has turned out to be large, it gets all the room that it
+ * will need if its further items are as large as the earlier ones. */
+static void grow_page(const struct listing *listing, size_t item_size)
+{
+    /* GROWTH_MAX bounds the unused room of a page that ends early, relative to its content. */
+    enum { LARGE_PAGE_BYTES = 16 * 1024, GROWTH_MAX = 16 };
+    struct kv_page *page = &listing->result->items;
+    uint64_t needed = page->size + item_size, limit = listing->query->limit;
+    if (needed <= page->capacity || page->size < LARGE_PAGE_BYTES)
+        return;
+    uint64_t expected = MIN(bytes_max_of(listing->query), GROWTH_MAX * page->size);
+    uint64_t average_item = needed / (listing->result->n + 1) + 1;
+    if (limit > 0)
+        expected = MIN(expected, limit * average_item);
+    /* For a small step, the page's own geometric growth needs fewer copies. */
+    if (expected > 2 * page->capacity)
+        kv_page_reserve(page, expected);
+}
+
 static bool is_full(const struct listing *listing, size_t item_size)
 {
     const struct list_query *query = listing->query;
     const struct list_result *result = listing->result;
-    size_t bytes_max = query->bytes_max > 0 ? query->bytes_max : PAGE_BYTES_MAX;
     return result->n > 0 &&
-           (result->n == query->limit || result->items.size + item_size > bytes_max);
+           (result->n == query->limit || result->items.size + item_size > bytes_max_of(query));
 }
 
 /* Asks the store to load the values of the keys after `key` in the background.  Requests at most as
@@ -181,6 +205,7 @@ static enum err add_to_page(struct listing *listing, struct slice key, struct ve
     if (err != OK)
         return err;
     const struct kv_item item = version_item(key, version, with_value);
+    grow_page(listing, size);
     kv_page_add(&listing->result->items, &item);
     work_spend(listing->work, item.value.size / WORK_READ_BYTES);
     tables_release(&listing->mvcc->tables, mark);
