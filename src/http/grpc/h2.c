@@ -22,6 +22,7 @@
 enum {
     RECEIVE_WINDOW = 2 * 1024 * 1024,
     INPUT_SLICE = 16 * 1024,
+    FRAME_HEADER_SIZE = 9,
     /* We take about this many bytes from nghttp2 for one write.  The rest stays in nghttp2, which
      * interleaves the streams fairly. */
     OUTPUT_MAX = 32 * 1024,
@@ -103,6 +104,26 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
     return 0;
 }
 
+/* Appends a DATA frame to the connection's output: the header that nghttp2 has made, and `size`
+ * bytes of the stream's output (h2_stream_offer_output).  The bytes are copied, because a reference
+ * would keep a whole large message in memory after the stream has stopped counting it. */
+static int send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
+                     size_t size, nghttp2_data_source *source, void *arg)
+{
+    const struct h2 *h2 = arg;
+    struct evbuffer *out = bufferevent_get_output(h2->connection->bev);
+    struct evbuffer_iovec space;
+    size_t frame_size = FRAME_HEADER_SIZE + size;
+    (void)session, (void)frame;
+    require_memory(evbuffer_reserve_space(out, (ev_ssize_t)frame_size, &space, 1) == 1);
+    h2_stream_take_output(source->ptr,
+                          slice_copy(space.iov_base, slice_of(header, FRAME_HEADER_SIZE)), size);
+    space.iov_len = frame_size;
+    evbuffer_commit_space(out, &space, 1);
+    /* With NGHTTP2_ERR_PAUSE, nghttp2 takes this frame as sent, and returns before the next one. */
+    return evbuffer_get_length(out) < OUTPUT_MAX ? 0 : NGHTTP2_ERR_PAUSE;
+}
+
 static int on_stream_closed(nghttp2_session *session, int32_t id, uint32_t error, void *h2)
 {
     struct h2_stream *stream = stream_of(session, id);
@@ -135,8 +156,10 @@ static bool fill_output(struct h2 *h2, struct evbuffer *out)
     while (evbuffer_get_length(out) < OUTPUT_MAX) {
         const uint8_t *bytes;
         ssize_t size = nghttp2_session_mem_send(h2->session, &bytes);
+        /* nghttp2 returns no DATA frames, because send_data adds those to `out`.  So a size of 0
+         * can also mean that send_data has paused nghttp2. */
         if (size == 0)
-            return false;
+            return evbuffer_get_length(out) >= OUTPUT_MAX;
         require_memory(size > 0 && evbuffer_add(out, bytes, (size_t)size) == 0);
     }
     return true;
@@ -297,6 +320,7 @@ static void open_session(struct h2 *h2)
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
     nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
+    nghttp2_session_callbacks_set_send_data_callback(callbacks, send_data);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_closed);
     /* Turn off nghttp2's validation of headers, which rejects the :authority that etcdctl sends.
      * h2_stream_add_header validates headers instead. */

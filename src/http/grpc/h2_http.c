@@ -29,9 +29,10 @@ static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *out, s
                            uint32_t *flags, nghttp2_data_source *source, void *h2)
 {
     struct h2_stream *stream = source->ptr;
-    (void)session, (void)id, (void)h2;
-    int n = h2_stream_take_output(stream, out, size);
-    if (evbuffer_get_length(stream->output) > 0 || !stream->ended)
+    bool is_rest;
+    (void)session, (void)id, (void)out, (void)h2;
+    ssize_t n = h2_stream_offer_output(stream, size, flags, &is_rest);
+    if (!is_rest || !stream->ended)
         return n > 0 ? n : NGHTTP2_ERR_DEFERRED;
     if (stream->aborted)
         return n > 0 ? n : NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;

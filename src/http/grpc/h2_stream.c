@@ -156,16 +156,25 @@ void h2_stream_count_output(struct h2_stream *stream)
     h2_stream_recount(stream);
 }
 
-int h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size)
+ssize_t h2_stream_offer_output(const struct h2_stream *stream, size_t size_max, uint32_t *flags,
+                               bool *is_rest)
 {
-    int n = evbuffer_remove(stream->output, out, size);
+    size_t queued = evbuffer_get_length(stream->output);
+    *flags |= NGHTTP2_DATA_FLAG_NO_COPY;
+    *is_rest = queued <= size_max;
+    return (ssize_t)(*is_rest ? queued : size_max);
+}
+
+void h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size)
+{
+    int taken = evbuffer_remove(stream->output, out, size);
+    ASSERT(taken == (int)size);
     stream->output_ms = h2_server_of(stream)->now_ms;
     h2_stream_recount(stream);
     if (stream->behind && evbuffer_get_length(stream->output) <= OUTPUT_QUEUED_MAX / 2) {
         stream->behind = false;
         h2_stream_set_pending(stream);
     }
-    return n;
 }
 
 /* ---- calling the handler, and timeouts */

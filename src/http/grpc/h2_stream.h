@@ -13,8 +13,14 @@ void h2_stream_free(struct h2_stream *stream);
  * use them. */
 void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct slice value);
 void h2_stream_add_input(struct h2_stream *stream, struct slice bytes);
-int h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size);
+void h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size);
 void h2_stream_set_pending(struct h2_stream *stream);
+/* For nghttp2's callback that asks for the content of a DATA frame.  Returns how many bytes of the
+ * stream's output, at most `size_max`, the frame will have, and sets *is_rest if no output will be
+ * left.  Adds NGHTTP2_DATA_FLAG_NO_COPY to *flags, so that h2.c moves the bytes to the connection's
+ * output, and they need not pass through nghttp2's buffer. */
+ssize_t h2_stream_offer_output(const struct h2_stream *stream, size_t size_max, uint32_t *flags,
+                               bool *is_rest);
 /* Schedules the connection's `run_event`, which dispatches pending streams and writes the
  * output. */
 void h2_wake(struct h2 *h2);
