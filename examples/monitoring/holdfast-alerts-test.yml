@@ -99,3 +99,17 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: failing }
             exp_annotations: { summary: "No backup of the cluster was verified in the last two days." }
+  - interval: 1m
+    input_series: # b is cut off from the node that serves the backup; d has just started
+      - { series: 'holdfast_backup_lag_seconds{job="following",instance="a"}', values: "0.2x10" }
+      - { series: 'holdfast_backup_lag_seconds{job="following",instance="b"}', values: "1+60x10" }
+      - { series: 'holdfast_backup_lag_seconds{job="stopped",instance="c"}', values: "1+60x10" }
+      - { series: 'holdfast_backup_lag_seconds{job="stopped",instance="d"}', values: "0x10" }
+      - { series: 'holdfast_backup_lag_seconds{job="without",instance="e"}', values: "0x10" }
+    alert_rule_test:
+      - { eval_time: 1m, alertname: HoldfastBackupLags, exp_alerts: [] }
+      - eval_time: 3m
+        alertname: HoldfastBackupLags
+        exp_alerts:
+          - exp_labels: { severity: warning, job: stopped }
+            exp_annotations: { summary: "The continuous backup is more than a minute behind the cluster." }

@@ -81,6 +81,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "No backup of the cluster was verified in the last two days."
+      - alert: HoldfastBackupLags
+        expr: min by (job) (holdfast_backup_lag_seconds > 0) > 60
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The continuous backup is more than a minute behind the cluster."
       - alert: HoldfastAlarm
         expr: holdfast_alarm{alarm!~"network_slow|clock_wrong"} == 1
         labels: { severity: critical }

@@ -32,5 +32,7 @@ enum {
 #define LOG_FORMAT "holdfast-log 9"
 #define STATE_FORMAT "holdfast-state 9"
 enum { ROW_STREAM_VERSION = 1 };
+/* The version of the blocks of log entries in a continuous backup (entry_block.h). */
+enum { ENTRY_BLOCK_VERSION = 1 };
 
 #endif

@@ -95,6 +95,9 @@ struct member_report {
     /* The checksum of the witness's list of members.  If the leader has a different list, it sends
      * its own list in the reply. */
     uint64_t roster_checksum;
+    /* The wall-clock time up to which a continuous backup has all writes, as far as the sender
+     * knows, or 0 if the sender knows of no such backup. */
+    uint64_t backed_up_ms;
 };
 
 #endif

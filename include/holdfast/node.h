@@ -227,9 +227,11 @@ struct node_status {
     uint64_t scrubbed_ms;
     bool defragmenting;
     uint64_t last_backup_ms; /* The wall-clock time of the last verified backup, or 0. */
-    uint64_t file_bytes;     /* The combined size of the log's and the state's files. */
-    uint64_t unused_bytes;   /* The part of `file_bytes` that consists of free pages. */
-    bool importing;          /* True while an import from etcd is in progress. */
+    /* How far the continuous backup lags behind, or 0 if no backup follows the cluster. */
+    uint64_t backup_lag_ms;
+    uint64_t file_bytes;   /* The combined size of the log's and the state's files. */
+    uint64_t unused_bytes; /* The part of `file_bytes` that consists of free pages. */
+    bool importing;        /* True while an import from etcd is in progress. */
     /* True if this node knows of a second cluster that runs at the addresses of this cluster's
      * members, or was restored or recovered from the same data.  struct node_cluster has the
      * details. */

@@ -29,6 +29,7 @@
 #include <holdfast/command_lease.h>
 #include <holdfast/command_result.h>
 #include <holdfast/configuration.h>
+#include <holdfast/entry_block.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/leader_view.h>
@@ -65,6 +66,7 @@ enum op_type {
     /* Converts the time or revision in `read.at` to a revision and its time stamp.  The arguments
      * and the result are in the member `resolve` of struct op. */
     OP_RESOLVE,
+    OP_ENTRIES,    /* Reads committed log entries for a continuous backup.  Uses `op->entries`. */
     OP_AUTH_LIST,  /* Lists the roles and tokens, in op->auth. */
     OP_LEASE_GET,  /* Reads one lease and a page of its keys.  Uses `op->lease`. */
     OP_LEASE_LIST, /* Reads a page of leases into op->leases. */
@@ -491,6 +493,21 @@ struct backup_close_op {
     uint64_t id;
 };
 
+/* A request for the applied log entries that follow a given entry. */
+struct entries_op {
+    /* The submitter sets the following fields. */
+
+    /* If `has_after` is false, the result is an empty block at the end of the applied log. */
+    bool has_after;
+    raft_index after;
+    /* True if the client has a backup of everything up to `after`.  The node uses such requests to
+     * measure the backup's lag. */
+    bool is_stored;
+
+    struct entry_block block; /* The node returns the result here. */
+    unsigned char *buffer;    /* Owns the bytes of block.records.  Private to the node. */
+};
+
 /* ---- defragmentation
  *
  * Requests that arrive during a defragmentation wait, and all share the next one. They ignore their
@@ -571,6 +588,7 @@ struct op {
         struct backup_open_op backup_open;
         struct backup_read_op backup_read;
         struct backup_close_op backup_close;
+        struct entries_op entries;
         struct defrag_op defrag;
     };
 };
@@ -594,6 +612,7 @@ struct op {
  *   WRITE                   see below
  *   CHANGE                  AREA_MEMBERS
  *   BACKUP_OPEN and _READ   AREA_BACKUP
+ *   ENTRIES                 AREA_BACKUP
  *   DEFRAG                  AREA_OPERATE
  *   any type                also the permissions in the request's `need` field
  *

@@ -26,6 +26,7 @@
 #include <holdfast/raft.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
+#include <holdfast/when.h>
 
 struct statemachine;
 
@@ -91,6 +92,8 @@ uint64_t statemachine_revision(const struct statemachine *sm);
  * changes only up to this revision.  Reads may already see the next revision
  * (statemachine_revision), while its entry is still being applied. */
 uint64_t statemachine_applied_revision(const struct statemachine *sm);
+/* Returns statemachine_applied_revision together with the time of that revision. */
+struct moment statemachine_applied_moment(const struct statemachine *sm);
 /* Returns the number of keys that exist at the applied index. */
 uint64_t statemachine_keys(const struct statemachine *sm);
 /* Returns how many results are stored for retries of writes with an idempotency key. */

@@ -169,6 +169,11 @@ static bool read_min_revision(const struct reading *r)
     return slice_number(r->value, r->to) || fail_invalid(r, "a revision, such as 58");
 }
 
+static bool read_index(const struct reading *r)
+{
+    return slice_number(r->value, r->to) || fail_invalid(r, "the index of a log entry, such as 58");
+}
+
 static bool read_if_revision(const struct reading *r)
 {
     return slice_number(r->value, r->to) ||
@@ -227,6 +232,8 @@ static const struct {
     { "timeline", PARAM_TIMELINE, read_timeline, TO(timeline) },
     { "revision", PARAM_REVISION, read_revision, TO(revision) },
     { "at", PARAM_AT, read_at, TO(at) },
+    { "after", PARAM_AFTER, read_index, TO(after) },
+    { "stored", PARAM_STORED, read_flag, TO(stored) },
     { "initial", PARAM_INITIAL, read_flag, TO(initial) },
     { "previous", PARAM_PREVIOUS, read_flag, TO(previous) },
     { "heartbeat", PARAM_HEARTBEAT, read_wait, TO(heartbeat_ms) },
@@ -286,6 +293,8 @@ static bool check_combination(struct parameters *o, struct problem *problem)
      * treat the parameter like ?revision=, which makes the node wait for the revision. */
     if (o->at.kind == WHEN_REVISION && o->consistency == CONSISTENCY_STALE)
         o->revision = o->at.value;
+    if (o->stored && (o->given & PARAM_AFTER) == 0)
+        return problem_invalid(problem, "parameter \"stored\" requires \"after\"");
     if (o->count_only && (o->given & PARAM_CURSOR))
         return problem_invalid(problem,
                                "parameters \"count_only\" and \"cursor\" cannot be combined");

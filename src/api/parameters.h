@@ -49,6 +49,8 @@
 #define PARAM_TIMELINE (UINT64_C(1) << 30)
 #define PARAM_DELIMITER (UINT64_C(1) << 31)
 #define PARAM_MATCH (UINT64_C(1) << 32)
+#define PARAM_AFTER (UINT64_C(1) << 33)
+#define PARAM_STORED (UINT64_C(1) << 34)
 
 #define PARAMS_FORWARDED (PARAM_TIMEOUT | PARAM_REDIRECT)
 #define PARAMS_WRITE (PARAMS_FORWARDED | PARAM_IDEMPOTENCY)
@@ -85,6 +87,8 @@ struct parameters {
     struct slice delimiter, match;
     uint32_t limit;
     uint64_t from_revision, timeline;
+    uint64_t after; /* The log index after which GET /snapshot/entries begins. */
+    bool stored;
     uint64_t revision; /* The revision at which to read, or 0 for the latest. */
     /* The value of ?at=, which selects the revision to read by a revision number, a time or an age.
      * call_prepare copies it into each request to the node. */

@@ -120,6 +120,8 @@ static const struct route table[] = {
     ROUTE(HTTP_POST, "/cluster/finalize", false, "POST /cluster/finalize", OTHER, PARAMS_FORWARDED,
           members_finalize, ROOT),
     ROUTE(HTTP_GET, "/snapshot", false, "GET /snapshot", OTHER, PARAMS_READ, backup_get, BACKUP),
+    ROUTE(READ_METHODS, "/snapshot/entries", false, "GET /snapshot/entries", OTHER,
+          PARAM_TIMEOUT | PARAM_AFTER | PARAM_STORED, backup_entries_get, BACKUP),
     ROUTE(HTTP_POST, "/snapshot/verified", false, "POST /snapshot/verified", OTHER,
           PARAMS_FORWARDED, backup_verified_post, BACKUP),
     ROUTE(HTTP_POST, "/defrag", false, "POST /defrag", OTHER, PARAM_TIMEOUT | PARAM_CONSISTENCY,

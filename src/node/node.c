@@ -236,6 +236,7 @@ static void dispatch(struct node *node, struct op *op)
     case OP_LIST:
     case OP_HISTORY:
     case OP_RESOLVE:
+    case OP_ENTRIES:
     case OP_AUTH_LIST:
     case OP_LEASE_GET:
     case OP_LEASE_LIST:

@@ -153,6 +153,9 @@ struct node {
     /* The best health that the node may report for now.  After a fault, this cap keeps the node
      * from taking the leadership back too soon.  Set by probation.c. */
     enum health best_health;
+    /* The wall-clock time up to which a continuous backup has all writes, or 0 if no such backup is
+     * known.  Set by backup_lag.c. */
+    uint64_t backed_up_ms;
 
     /* ---- the other nodes (peers.h) */
 

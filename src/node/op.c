@@ -116,6 +116,11 @@ void op_clear_result(struct op *op)
         free(op->change.configuration);
         op->change.configuration = NULL;
         break;
+    case OP_ENTRIES:
+        free(op->entries.buffer);
+        op->entries.buffer = NULL;
+        op->entries.block = (struct entry_block){ 0 };
+        break;
     case OP_BACKUP_READ:
         blob_unref(op->backup_read.bytes);
         op->backup_read.bytes = NULL;

@@ -3,6 +3,7 @@
 
 #include "status.h"
 
+#include "health/backup_lag.h"
 #include "health/health_probes.h"
 #include "health/latency.h"
 #include "health/member_health.h"
@@ -132,6 +133,7 @@ void node_status(const struct node *node, struct node_status *out)
         .unknown_entry = node->unknown.index,
         .defragmenting = defrag_is_running(node),
         .last_backup_ms = statemachine_last_backup_ms(node->sm),
+        .backup_lag_ms = backup_lag_ms(node),
     };
     out->clock_ms = max_u64(out->clock_ms, out->wall_ms);
     space_status(node, out);

@@ -307,6 +307,11 @@ uint64_t statemachine_applied_revision(const struct statemachine *sm)
     return sm->mvcc.revision;
 }
 
+struct moment statemachine_applied_moment(const struct statemachine *sm)
+{
+    return (struct moment){ sm->mvcc.revision, sm->mvcc.revision_ms };
+}
+
 uint64_t statemachine_keys(const struct statemachine *sm)
 {
     return sm->mvcc.unfinished_changes > 0 ? sm->applied_keys : sm->mvcc.keys;

@@ -66,6 +66,7 @@ ROUTES = {
         (ANY_WRITE, ["POST /watch/cookie"]),
         (OPEN, ["GET /health", "GET /livez", "GET /readyz", "GET /leader", "GET /ui", "DELETE /watch/cookie"])] for route in routes},
     **{f"GET /{probe}/{{check}}": (OPEN, f"/{probe}/serializable_read", None, {}) for probe in ("livez", "readyz")},
+    "GET /snapshot/entries": (ADMIN, "/snapshot/entries?after=0", None, {}),
     "GET /ui/{file}": (OPEN, "/ui/console.js", None, {}),
 }
 

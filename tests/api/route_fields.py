@@ -128,6 +128,7 @@ FIELDS = {
     "timeout": choice(["60s", "60001ms"], ["", "0s"]), "max_stale": ANY_DURATION,
     "ttl": TTL, "idempotency_window": TTL, "NewToken.ttl": ANY_DURATION, "wait": WAIT, "heartbeat": WAIT,
     "query.revision": REVISION, "min_revision": REVISION, "from_revision": REVISION, "timeline": ID,
+    "query.after": choice([2**64 - 1], ["", -1, 2**64], [0, 1]),
     "at": WHEN, "compact.to": WHEN, "revert.to": WHEN,
     "if_unchanged_since": choice([1, 2**53 - 1], ["", -1, 0, 2**53]),
     "query.if_revision": REVISION, "if_match": choice(["*", str(2**64 - 1)], ["", str(2**64)]),

@@ -54,6 +54,7 @@ def replacement(f):
 
 REST = {
     "backup": [plain],
+    "backupEntries": [lambda f: {"query": {"after": 2**62}}],
     "getKey": [lambda f: {"path": {"key": f.key()}}, lambda f: {"path": {"key": f.key(query="?ttl=10m")}}],
     "putKey": [lambda f: repeatable({"path": {"key": fresh()}, "body": JSON_VALUE})],
     "deleteKey": [lambda f: repeatable({"path": {"key": f.key()}})],

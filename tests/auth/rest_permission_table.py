@@ -50,6 +50,7 @@ ALLOWED = {
     "POST /cluster/leader": ("POST", "/cluster/leader", {"to": "nobody"}, ["members", "root"]),
     "POST /cluster/finalize": ("POST", "/cluster/finalize", None, ["root"]),
     "GET /snapshot": ("GET", "/snapshot", None, ["backup", "root"]),
+    "GET /snapshot/entries": ("GET", "/snapshot/entries", None, ["backup", "root"]),
     "POST /snapshot/verified": ("POST", "/snapshot/verified", None, ["backup", "root"]),
     "POST /import": ("POST", "/import", {}, ["operate", "root"]),
     "POST /defrag": ("POST", "/defrag", None, ["operate", "root"]),

@@ -104,6 +104,8 @@ const struct metric metrics_table[] = {
         "Snapshots created for followers and backups."),
     ROW("snapshots", "last_backup_at_ms", "last_backup_timestamp_seconds", GAUGE, MS,
         status.last_backup_ms, "When a client last verified a backup of the cluster; 0: never."),
+    ROW("snapshots", "backup_lag_ms", "backup_lag_seconds", GAUGE, MS, status.backup_lag_ms,
+        "How far the continuous backup lags behind; 0: none follows the cluster."),
     ROW("snapshots", "sent", "snapshots_sent_total", COUNTER, ONE, node.snapshots_sent,
         "Snapshots sent completely."),
     ROW("snapshots", "parts_out", "snapshot_parts_out_total", COUNTER, ONE,

@@ -14,6 +14,7 @@
 #include "../replication/log_writer.h"
 #include "../space/space.h"
 #include "../space/space_sample.h"
+#include "backup_lag.h"
 #include "diagnosis.h"
 #include "latency.h"
 #include "member_health.h"
@@ -102,6 +103,8 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     struct peer *peer = peers_find(node, from);
     peer->report = frame->report;
     peer->report_ms = node_now(node);
+    if (frame->report.backed_up_ms != 0)
+        backup_lag_note(node, frame->report.backed_up_ms);
     bool is_for_this_or_next_term =
         frame->report.pinned_term == node->term || frame->report.pinned_term == node->term + 1;
     if (is_for_this_or_next_term)
@@ -196,6 +199,7 @@ static void send_report(struct node *node, raft_id to, bool measure)
     frame.report.priority = node->config.leader_priority;
     frame.report.pinned_term = peer->pinned_term;
     frame.report.has_lasting_leader = split_has_lasting_leader(node);
+    frame.report.backed_up_ms = node->backed_up_ms;
     frame.report.witness = node_is_witness(node);
     if (frame.report.witness) {
         frame.report.mark = raft_last_position(node->raft);

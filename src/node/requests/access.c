@@ -33,7 +33,7 @@ static uint32_t areas_of(const struct op *op)
     uint32_t areas = op->need.areas;
     if (op->type == OP_CHANGE)
         areas |= AREA_MEMBERS;
-    if (op->type == OP_BACKUP_OPEN || op->type == OP_BACKUP_READ)
+    if (op->type == OP_BACKUP_OPEN || op->type == OP_BACKUP_READ || op->type == OP_ENTRIES)
         areas |= AREA_BACKUP;
     if (op->type == OP_DEFRAG)
         areas |= AREA_OPERATE;
@@ -173,8 +173,8 @@ static bool uses_keys(const struct op *op)
 {
     if (op_is_write(op))
         return command_uses_keys(blob_slice(op->write.command));
-    return op->type == OP_WATCH ||
-           (op_is_read(op) && op->type != OP_BARRIER && op->type != OP_AUTH_LIST);
+    return op->type == OP_WATCH || (op_is_read(op) && op->type != OP_BARRIER &&
+                                    op->type != OP_AUTH_LIST && op->type != OP_ENTRIES);
 }
 
 enum err access_check(struct node *node, struct op *op)

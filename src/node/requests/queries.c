@@ -13,6 +13,7 @@
  *     time on them, and queues the remaining ones like large reads. */
 #include "queries.h"
 
+#include "../snapshot/backup_entries.h"
 #include "access.h"
 #include "history_retention.h"
 
@@ -325,6 +326,10 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
         return get_lease(node, op, work, err);
     case OP_LEASE_LIST:
         return work != NULL && list_leases(node, op, work, err);
+    case OP_ENTRIES:
+        if (work != NULL)
+            *err = backup_entries_read(node, &op->entries, work);
+        return work != NULL;
     case OP_AUTH_LIST:
         op->auth.list = memory_new(sizeof *op->auth.list);
         *op->auth.list = (struct auth_list){ .own = op->auth.own, .user = op->auth.user };

@@ -189,7 +189,8 @@ static void stop_revision_wait(struct node *node, struct op *op)
 static raft_index visible_index(const struct node *node, const struct op *op)
 {
     bool needs_all = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST ||
-                     op->type == OP_HISTORY || (op->need.areas & AREA_BACKUP) != 0;
+                     op->type == OP_HISTORY || op->type == OP_ENTRIES ||
+                     (op->need.areas & AREA_BACKUP) != 0;
     return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
 }
 

@@ -219,11 +219,13 @@ static bool decode_chunk(struct reader *reader, struct frame *out)
 
 /* ---- A member's status report: its free space, its health and its measurements */
 
-enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2 };
+/* With the flag REPORT_BACKUP, the field `backed_up_ms` follows the report's header. */
+enum { REPORT_WITNESS = 1, REPORT_LASTING_LEADER = 2, REPORT_BACKUP = 4 };
 
 static size_t report_size(const struct frame *frame)
 {
-    return REPORT_HEADER_SIZE + (size_t)frame->report.measured.n * REPORT_PEER_SIZE;
+    size_t backup_size = frame->report.backed_up_ms != 0 ? sizeof(uint64_t) : 0;
+    return REPORT_HEADER_SIZE + backup_size + (size_t)frame->report.measured.n * REPORT_PEER_SIZE;
 }
 
 static void write_report(struct writer *writer, const struct frame *frame)
@@ -242,12 +244,15 @@ static void write_report(struct writer *writer, const struct frame *frame)
     write_u32(writer, frame->report.write_ms);
     write_u8(writer, frame->report.priority);
     write_u8(writer, (uint8_t)(flag_if(frame->report.witness, REPORT_WITNESS) |
-                               flag_if(frame->report.has_lasting_leader, REPORT_LASTING_LEADER)));
+                               flag_if(frame->report.has_lasting_leader, REPORT_LASTING_LEADER) |
+                               flag_if(frame->report.backed_up_ms != 0, REPORT_BACKUP)));
     write_u16(writer, measured->blocked);
     write_u64(writer, frame->report.pinned_term);
     write_u64(writer, frame->report.mark.index);
     write_u64(writer, frame->report.mark.term);
     write_u64(writer, frame->report.roster_checksum);
+    if (frame->report.backed_up_ms != 0)
+        write_u64(writer, frame->report.backed_up_ms);
     for (uint32_t i = 0; i < measured->n; i++) {
         write_u64(writer, measured->peer[i]);
         write_u32(writer, measured->round_trip_us[i]);
@@ -276,11 +281,15 @@ static bool read_report(struct reader *reader, struct frame *out)
     out->report.mark.index = read_u64(reader);
     out->report.mark.term = read_u64(reader);
     out->report.roster_checksum = read_u64(reader);
+    bool has_backup = (flags & REPORT_BACKUP) != 0;
+    out->report.backed_up_ms = has_backup ? read_u64(reader) : 0;
+    if (has_backup && out->report.backed_up_ms == 0)
+        return false;
     if (measured->n > MEMBERS_MAX || out->report.health >= HEALTHS)
         return false;
-    bool has_unknown_bits = (measured->degraded >> DEGRADATIONS) != 0 ||
-                            (measured->blocked >> measured->n) != 0 ||
-                            (flags & ~(REPORT_WITNESS | REPORT_LASTING_LEADER)) != 0;
+    bool has_unknown_bits =
+        (measured->degraded >> DEGRADATIONS) != 0 || (measured->blocked >> measured->n) != 0 ||
+        (flags & ~(REPORT_WITNESS | REPORT_LASTING_LEADER | REPORT_BACKUP)) != 0;
     if (has_unknown_bits)
         return false;
     for (uint32_t i = 0; i < measured->n; i++) {

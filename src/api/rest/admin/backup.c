@@ -6,14 +6,19 @@
  * chunk as fast as the client takes it.
  *
  * Only the client knows whether the backup arrived intact.  If it did, the client sends POST
- * /snapshot/verified, which records the time of the last good backup. */
+ * /snapshot/verified, which records the time of the last good backup.
+ *
+ * GET /snapshot/entries sends the committed log entries, from which a client can bring a backup up
+ * to any later moment. */
 #include "backup.h"
 
 #include "../../call.h"
+#include "../../parameters.h"
 #include "../../respond.h"
 
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
+#include <holdfast/entry_block.h>
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
@@ -187,4 +192,36 @@ static void on_recorded(struct call *call)
 void backup_verified_post(struct call *call)
 {
     call_write(call, command_encode_backup_verified(), on_recorded);
+}
+
+/* ---- Sending log entries */
+
+static void on_entries_read(struct call *call)
+{
+    const struct entries_op *entries = &call->op.entries;
+    if (call->op.err == ERR_COMPACTED) {
+        call_reject(call, ERR_COMPACTED, "ask another node, or begin again with GET /snapshot",
+                    "this node's log no longer has the entry after %" PRIu64, entries->after);
+        return;
+    }
+    if (call_op_failed(call))
+        return;
+    /* A backup asks several times a second.  A block without entries reveals no keys or values, so
+     * keep it out of the audit log, which would otherwise grow on an idle cluster. */
+    if (entries->block.n == 0)
+        call->is_audited = true;
+    struct blob *bytes = entry_block_encode(&entries->block);
+    call_reply(call, 200, "application/octet-stream", blob_slice(bytes));
+    blob_unref(bytes);
+}
+
+void backup_entries_get(struct call *call)
+{
+    const struct parameters *parameters = &call->parameters;
+    call_prepare(call, OP_ENTRIES)->entries = (struct entries_op){
+        .has_after = (parameters->given & PARAM_AFTER) != 0,
+        .after = parameters->after,
+        .is_stored = parameters->stored,
+    };
+    call_submit_op(call, on_entries_read);
 }

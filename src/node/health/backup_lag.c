@@ -1,0 +1,27 @@
+/* backup_lag.c - keeps the latest time up to which a continuous backup is known to be complete. */
+#include "backup_lag.h"
+
+#include <holdfast/arithmetic.h>
+
+/* A backup that has been silent for this long counts as switched off.  Otherwise a cluster would
+ * report its lag for ever.  After the same time, the age of the last full backup raises a warning
+ * instead, unless another job makes backups. */
+enum { FORGET_AFTER_MS = 48 * 3600 * 1000 };
+
+/* A time in the future comes from a wrong clock.  Keeping that time would hide the real lag. */
+void backup_lag_note(struct node *node, uint64_t time_ms)
+{
+    uint64_t now_ms = node->host.wall_ms(node->host.arg);
+    if (node->backed_up_ms > now_ms)
+        node->backed_up_ms = now_ms;
+    if (time_ms <= now_ms)
+        node->backed_up_ms = max_u64(node->backed_up_ms, time_ms);
+}
+
+uint64_t backup_lag_ms(const struct node *node)
+{
+    if (node->backed_up_ms == 0)
+        return 0;
+    uint64_t lag_ms = excess(node->host.wall_ms(node->host.arg), node->backed_up_ms);
+    return lag_ms < FORGET_AFTER_MS ? max_u64(lag_ms, 1) : 0;
+}

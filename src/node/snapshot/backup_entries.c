@@ -1,0 +1,98 @@
+/* backup_entries.c - copies a run of applied entries from the log into a block (entry_block.h).
+ *
+ * One request gets one slice of processor time.  The block ends when that time is spent, or when
+ * the block is full, and the client then asks for the rest. */
+#include "backup_entries.h"
+
+#include "../health/backup_lag.h"
+#include "../replication/log_writer.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/blob.h>
+#include <holdfast/entry_block.h>
+#include <holdfast/log_record.h>
+#include <holdfast/raft.h>
+#include <holdfast/slice.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_members.h>
+
+enum {
+    BLOCK_BYTES = 2 * 1024 * 1024, /* A block ends with the entry that takes it to this size. */
+    /* Reading, verifying and copying an entry costs WORK_PER_ENTRY units of work, and one more unit
+     * for each BYTES_PER_WORK of its bytes. */
+    WORK_PER_ENTRY = 4,
+    BYTES_PER_WORK = 64,
+};
+
+struct reading {
+    struct node *node;
+    struct entries_op *op;
+    size_t capacity; /* The allocated size of op->buffer. */
+    uint64_t work;   /* The processor time that is left. */
+    /* The time up to which the client has all writes: that of the first entry that it lacks. */
+    uint64_t complete_ms;
+};
+
+static void append(struct reading *reading, struct slice record)
+{
+    struct entries_op *op = reading->op;
+    size_t size = op->block.records.size + ENTRY_SIZE_BYTES + record.size;
+    if (size > reading->capacity) {
+        reading->capacity = max_u64(size, 2 * reading->capacity);
+        op->buffer = memory_grow(op->buffer, reading->capacity, 1);
+    }
+    entry_block_put(op->buffer + op->block.records.size, record);
+    op->block.records = slice_of(op->buffer, size);
+    op->block.n++;
+}
+
+static bool take_entry(void *arg, raft_index index, struct slice record)
+{
+    struct reading *reading = arg;
+    struct entry_block *block = &reading->op->block;
+    if (index == block->begin.index) {
+        block->begin.fingerprint = entry_fingerprint(record);
+        return index < block->applied;
+    }
+    if (block->n == 0)
+        reading->complete_ms = min_u64(record_parse(index, record).time_ms, block->time_ms);
+    append(reading, record);
+    reading->work = excess(reading->work, WORK_PER_ENTRY + record.size / BYTES_PER_WORK);
+    return index < block->applied && reading->work > 0 && block->records.size < BLOCK_BYTES &&
+           !log_writer_should_yield(reading->node, index + 1);
+}
+
+/* Returns a block without entries that begins at `after`. */
+static struct entry_block describe_node(const struct node *node, raft_index after)
+{
+    const struct statemachine *sm = node->sm;
+    return (struct entry_block){
+        .begin = { node->config.identity.cluster, statemachine_timeline(sm), after, 0 },
+        .time_ms = node->host.wall_ms(node->host.arg),
+        .applied = statemachine_applied(sm),
+        .latest = statemachine_applied_moment(sm),
+        .digest = statemachine_is_applying(sm) ? 0 : statemachine_digest(sm),
+        .cluster_version = statemachine_version(sm),
+        .protections = node->config.protections,
+    };
+}
+
+enum err backup_entries_read(struct node *node, struct entries_op *op, uint64_t *work)
+{
+    raft_index applied = statemachine_applied(node->sm), first = raft_first_index(node->raft);
+    raft_index after = op->has_after ? op->after : applied;
+    op->block = describe_node(node, after);
+    if (after > applied)
+        return OK;
+    if (after + 1 < first)
+        return ERR_COMPACTED;
+    struct reading reading = { node, op, .work = WORK_SLICE, .complete_ms = op->block.time_ms };
+    /* Begin with the entry `after` itself if the log still has it, to get its fingerprint. */
+    raft_index from = max_u64(after, first);
+    if (from <= applied)
+        log_writer_read(node, from, take_entry, &reading);
+    if (op->is_stored)
+        backup_lag_note(node, reading.complete_ms);
+    *work = excess(*work, WORK_SLICE - reading.work);
+    return OK;
+}

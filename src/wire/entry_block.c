@@ -1,0 +1,143 @@
+/* entry_block.c - the bytes of a block of log entries: a header of fixed size, the records with
+ * their sizes, and a checksum of both. */
+#include <holdfast/entry_block.h>
+
+#include "cursor.h"
+
+#include <holdfast/checksum.h>
+#include <holdfast/formats.h>
+
+enum {
+    MAGIC_SIZE = sizeof ENTRY_BLOCK_MAGIC - 1,
+    /* The magic, the version and the block's size keep their places in all versions. */
+    PREFIX_SIZE = MAGIC_SIZE + 2 * 8,
+    HEADER_SIZE = PREFIX_SIZE + 12 * 8,
+    CHECKSUM_SIZE = 8,
+};
+
+/* A record's header includes the checksum of its payload, so the payload need not be read. */
+uint64_t entry_fingerprint(struct slice record)
+{
+    return checksum(0, slice_of(record.data, RECORD_HEADER_SIZE)) | 1;
+}
+
+void entry_block_put(unsigned char *out, struct slice record)
+{
+    little_endian_put(out, record.size, ENTRY_SIZE_BYTES);
+    slice_copy(out + ENTRY_SIZE_BYTES, record);
+}
+
+struct blob *entry_block_encode(const struct entry_block *block)
+{
+    struct blob *blob = blob_new(HEADER_SIZE + block->records.size + CHECKSUM_SIZE);
+    struct writer writer = writer_of(blob->data, blob->size);
+    write_slice(&writer, slice_text(ENTRY_BLOCK_MAGIC));
+    write_u64(&writer, ENTRY_BLOCK_VERSION);
+    write_u64(&writer, blob->size);
+    write_u64(&writer, block->begin.cluster);
+    write_u64(&writer, block->begin.timeline);
+    write_u64(&writer, block->begin.index);
+    write_u64(&writer, block->begin.fingerprint);
+    write_u64(&writer, block->n);
+    write_u64(&writer, block->time_ms);
+    write_u64(&writer, block->applied);
+    write_u64(&writer, block->latest.revision);
+    write_u64(&writer, block->latest.time_ms);
+    write_u64(&writer, block->digest);
+    write_u64(&writer, block->cluster_version);
+    write_u64(&writer, block->protections);
+    write_slice(&writer, block->records);
+    write_u64(&writer, checksum(0, slice_of(blob->data, blob->size - CHECKSUM_SIZE)));
+    return blob;
+}
+
+/* Verifies the parts that all versions of a block share, and sets *size to the block's size. */
+static enum err check_frame(struct slice bytes, uint64_t *size)
+{
+    struct reader reader = reader_of(bytes);
+    struct slice magic = read_slice(&reader, MAGIC_SIZE);
+    uint64_t version = read_u64(&reader);
+    *size = read_u64(&reader);
+    if (reader.bad || !slice_equal(magic, slice_text(ENTRY_BLOCK_MAGIC)) ||
+        *size < PREFIX_SIZE + CHECKSUM_SIZE || *size > bytes.size)
+        return ERR_CORRUPT;
+    struct slice covered = slice_of(bytes.data, *size - CHECKSUM_SIZE);
+    const unsigned char *stored = (const unsigned char *)covered.data + covered.size;
+    if (checksum(0, covered) != little_endian_get(stored, CHECKSUM_SIZE))
+        return ERR_CORRUPT;
+    return version == ENTRY_BLOCK_VERSION ? OK : ERR_FOREIGN;
+}
+
+static struct slice read_sized_record(struct reader *reader)
+{
+    size_t size = (size_t)read_number(reader, ENTRY_SIZE_BYTES);
+    return read_slice(reader, size);
+}
+
+/* Verifies each record of the block, and sets block->end. */
+static enum err check_records(struct entry_block *block)
+{
+    struct reader reader = reader_of(block->records);
+    struct slice bytes = { 0 };
+    struct record record;
+    block->end = block->begin;
+    for (uint64_t i = 0; i < block->n; i++) {
+        bytes = read_sized_record(&reader);
+        block->end.index++;
+        if (reader.bad || record_decode(block->end.index, bytes, &record) != OK)
+            return ERR_CORRUPT;
+    }
+    if (block->n > 0)
+        block->end.fingerprint = entry_fingerprint(bytes);
+    return reader_ended(&reader) ? OK : ERR_CORRUPT;
+}
+
+enum err entry_block_decode(struct slice *bytes, struct entry_block *out)
+{
+    uint64_t size;
+    enum err err = check_frame(*bytes, &size);
+    if (err != OK)
+        return err;
+    struct reader reader = reader_of(slice_of(bytes->data, size - CHECKSUM_SIZE));
+    read_bytes(&reader, PREFIX_SIZE);
+    out->begin.cluster = read_u64(&reader);
+    out->begin.timeline = read_u64(&reader);
+    out->begin.index = read_u64(&reader);
+    out->begin.fingerprint = read_u64(&reader);
+    out->n = read_u64(&reader);
+    out->time_ms = read_u64(&reader);
+    out->applied = read_u64(&reader);
+    out->latest.revision = read_u64(&reader);
+    out->latest.time_ms = read_u64(&reader);
+    out->digest = read_u64(&reader);
+    out->cluster_version = read_u64(&reader);
+    out->protections = read_u64(&reader);
+    out->records = read_slice(&reader, reader.left);
+    bool is_revision_valid = out->latest.revision > 0 && out->latest.revision <= INT64_MAX;
+    if (reader.bad || !is_revision_valid || check_records(out) != OK)
+        return ERR_CORRUPT;
+    *bytes = slice_of((const char *)bytes->data + size, bytes->size - size);
+    return OK;
+}
+
+bool entry_block_next(struct entry_block *rest, struct record *out)
+{
+    struct reader reader = reader_of(rest->records);
+    if (rest->n == 0)
+        return false;
+    rest->n--;
+    rest->begin.index++;
+    *out = record_parse(rest->begin.index, read_sized_record(&reader));
+    rest->records = read_slice(&reader, reader.left);
+    return true;
+}
+
+bool entry_block_continues(const struct entry_block *block, struct log_place place)
+{
+    const struct log_place *begin = &block->begin;
+    bool are_comparable = begin->fingerprint != 0 && place.fingerprint != 0;
+    /* A node that has not even applied the entry `place.index` has another log. */
+    return begin->cluster == place.cluster && begin->timeline == place.timeline &&
+           begin->index == place.index && block->applied >= place.index &&
+           (!are_comparable || begin->fingerprint == place.fingerprint);
+}
