@@ -21,6 +21,9 @@ struct backup_position {
      * that starts again without data repeats the revision numbers, but has a new id. */
     uint64_t timeline;
     uint64_t revision;
+    uint64_t time_ms; /* The time of `revision`. */
+    /* The id of the cluster that made the backup, and the index of the backup's last log entry. */
+    uint64_t cluster, index;
 };
 
 struct backup_file {
@@ -58,7 +61,7 @@ int backup_file_fail(const struct backup_file *backup, enum err err);
  * NULL if they are valid, and otherwise a text that describes the fault. */
 const char *backup_file_check_index(uint64_t index, uint64_t term);
 
-/* Reads the backup's revision, and the id of the history that the revision belongs to, from the
+/* Reads the backup's position from the
  * beginning of the file.  Does not verify the rest of the file.  Returns false if the file cannot
  * be read, or does not begin like a backup in a known format. */
 bool backup_file_read_position(const char *path, struct backup_position *out);

@@ -8,6 +8,7 @@
 
 #include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
+#include <holdfast/raft.h>
 #include <holdfast/state_store.h>
 #include <holdfast/storage.h>
 
@@ -77,8 +78,13 @@ struct adoption {
      * If it submits writes to `state`, it must not return until they are durable. */
     enum err (*edit)(void *arg, struct state_store *state);
     void *arg;
-    /* The size of LMDB's map while `edit` runs.  0 selects the default size. */
+    /* The size of LMDB's map while the callbacks run.  0 selects the default size. */
     uint64_t state_map_bytes;
+    /* An optional callback that applies later log entries to the copy of the backup.  It runs
+     * before `edit`, while the state still has the old cluster's members, and must also wait until
+     * its writes are durable.  It sets *last to the last entry that it has applied.  It may change
+     * the new cluster's id, in the identity that was passed to data_directory_restore. */
+    enum err (*replay)(void *arg, struct state_store *state, struct raft_position *last);
 };
 
 /* These empty files mark a data directory that is about to get its data from a backup, or from a
@@ -105,7 +111,7 @@ data_directory_announce_restore(const char *path, struct restore_announcement *o
 void data_directory_withdraw_restore(const char *path, const struct restore_announcement *made);
 
 /* Atomically creates the data directory `path` from the backup `file`.  The new log is empty, and
- * begins after the backup's index and term.
+ * begins after the backup's index and term, or after the last entry that was replayed.
  *
  * `identity` describes the new node.  The function gives the directory a new random id, and stores
  * it in identity->incarnation.  The restored state belongs to the cluster named in `identity`, and
@@ -116,5 +122,12 @@ void data_directory_withdraw_restore(const char *path, const struct restore_anno
 MUST_CHECK enum err data_directory_restore(const char *path, struct identity *identity,
                                            const struct snapshot_file *file,
                                            const struct adoption *adopt, char *message);
+
+/* Copies the backup `file` into the empty directory `path`, and calls `fn` with a state store that
+ * can change the copy.  The caller removes the directory and its contents afterwards. */
+MUST_CHECK enum err data_directory_scratch_copy(const char *path, const struct snapshot_file *file,
+                                                enum err (*fn)(void *arg,
+                                                               struct state_store *state),
+                                                void *arg, char *message);
 
 #endif

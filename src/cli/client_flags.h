@@ -55,7 +55,7 @@ struct client_flags {
     bool dry_run, yes;
     bool all; /* True if --all selects every key, instead of one key or a prefix. */
     const char *file;
-    const char *backup; /* The backup file that `export` reads instead of a cluster, or NULL. */
+    const char *backup; /* The backup that `export` reads instead of a cluster, or NULL. */
     /* If true, `import` accepts an export file that lacks its final checksum line. */
     bool partial;
     const char *role; /* The roles for `token create`, separated by commas. */
@@ -66,6 +66,8 @@ struct client_flags {
     /* The value of --keep.  If it is not 0, `backup` writes into a directory and keeps this many
      * backups there. */
     uint64_t backups_kept;
+    bool follow;           /* True if `backup` runs until a signal, and saves every write. */
+    uint64_t chain_age_ms; /* The value of --chain-age, or 0 if it was not given. */
     struct bench_plan bench;
 };
 

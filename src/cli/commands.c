@@ -67,7 +67,7 @@ const struct client_command client_commands[] = {
       "list, create or delete the tokens that authenticate clients", FLAG_TOKEN, 0, 2,
       .run = client_token },
     { "whoami", "", "print your identity and permissions", 0, 0, 0, .run = client_whoami },
-    { "backup", "FILE | DIRECTORY --keep=N",
+    { "backup", "FILE | DIRECTORY --keep=N | DIRECTORY --follow",
       "write a verified copy of all data to a file, or to standard output (-)",
       FLAG_READ | FLAG_BACKUP, 1, 1, .run = client_backup },
     { "export", "[PREFIX]", "write keys and values to standard output, as lines of JSON",

@@ -219,7 +219,7 @@ int backup_file_fail(const struct backup_file *backup, enum err err)
 
 /* ---- Reading only the beginning of a backup */
 
-/* Fills in the struct backup_position `arg` from the `meta` rows "timeline" and "revision".  The
+/* Fills in the struct backup_position `arg` from the rows of `meta`.  The
  * table `meta` comes first in a backup.  So at the first row of another table, this callback
  * returns ERR_NOT_FOUND to stop the decoder. */
 static enum err take_position(void *arg, const struct stream_row *row)
@@ -232,6 +232,12 @@ static enum err take_position(void *arg, const struct stream_row *row)
         is_valid = text_read_id(row->value, &position->timeline);
     else if (slice_equal(row->key, slice_text("revision")))
         is_valid = text_read_number(row->value, &position->revision);
+    else if (slice_equal(row->key, slice_text("revision_time_ms")))
+        is_valid = text_read_number(row->value, &position->time_ms);
+    else if (slice_equal(row->key, slice_text("cluster")))
+        is_valid = text_read_id(row->value, &position->cluster);
+    else if (slice_equal(row->key, slice_text("applied_index")))
+        is_valid = text_read_number(row->value, &position->index);
     return is_valid ? OK : ERR_CORRUPT;
 }
 

@@ -2,13 +2,14 @@
  * only if its name matches NAME_PATTERN, so the user's other files are safe. */
 #include <holdfast/backup_folder.h>
 
-#include <holdfast/backup_checksums.h>
 #include <holdfast/blob.h>
+#include <holdfast/secret_file.h>
 #include <holdfast/slice.h>
 #include <holdfast/text.h>
 
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,6 +20,9 @@
 #define DIGITS3 "[0-9][0-9][0-9]"
 #define NAME_PATTERN                                                                               \
     "holdfast-[0-9][0-9]" DIGITS3 DIGITS3 "T" DIGITS3 DIGITS3 "." DIGITS3 "Z.backup"
+#define ENTRIES_SUFFIX ".log"
+/* This empty file is in a folder of entries while the full backup is being downloaded. */
+#define UNFINISHED_MARK ENTRIES_SUFFIX "/UNFINISHED"
 
 int backup_folder_new_name(uint64_t now_ms, char out[BACKUP_NAME_MAX])
 {
@@ -47,6 +51,67 @@ static int is_backup(const struct dirent *entry)
     return fnmatch(NAME_PATTERN, entry->d_name, 0) == 0;
 }
 
+static int is_entries_folder(const struct dirent *entry)
+{
+    return fnmatch(NAME_PATTERN ENTRIES_SUFFIX, entry->d_name, 0) == 0;
+}
+
+static int is_backup_or_entries(const struct dirent *entry)
+{
+    return is_backup(entry) || is_entries_folder(entry);
+}
+
+/* Copies the name of the backup to which `entry` belongs to `out`. */
+static void name_of(const struct dirent *entry, char out[BACKUP_NAME_MAX])
+{
+    size_t suffix_size = is_entries_folder(entry) ? strlen(ENTRIES_SUFFIX) : 0;
+    snprintf(out, BACKUP_NAME_MAX, "%.*s", (int)(strlen(entry->d_name) - suffix_size),
+             entry->d_name);
+}
+
+void backup_folder_entries_path(const char *folder, const char *name, char out[SUMS_PATH_MAX])
+{
+    snprintf(out, SUMS_PATH_MAX, "%s/%s" ENTRIES_SUFFIX, folder, name);
+}
+
+static int is_entries_file(const struct dirent *entry)
+{
+    return fnmatch("[0-9]*-[0-9]*.entries", entry->d_name, 0) == 0 ||
+           fnmatch("[0-9]*.open", entry->d_name, 0) == 0;
+}
+
+static bool has_entries(const char *folder, const char *name)
+{
+    char path[SUMS_PATH_MAX];
+    struct dirent *entry;
+    backup_folder_entries_path(folder, name, path);
+    DIR *dir = opendir(path);
+    if (dir == NULL)
+        return false;
+    do {
+        entry = readdir(dir);
+    } while (entry != NULL && !is_entries_file(entry));
+    bool is_found = entry != NULL;
+    closedir(dir);
+    return is_found;
+}
+
+/* Fills *out, and returns true if `entry` stands for a backup.  A folder of entries does so only if
+ * its full backup is lost, so that no backup is listed twice. */
+static bool describe(const char *folder, const struct dirent *entry, struct stored_backup *out)
+{
+    char path[SUMS_PATH_MAX];
+    *out = (struct stored_backup){ 0 };
+    name_of(entry, out->name);
+    bool has_file = find_file(path, folder, out->name, "");
+    if (is_entries_folder(entry) &&
+        (has_file || find_file(path, folder, out->name, UNFINISHED_MARK)))
+        return false;
+    out->has_entries = has_entries(folder, out->name);
+    out->is_readable = has_file && backup_file_read_position(path, &out->position);
+    return is_entries_folder(entry) ? out->has_entries : has_file;
+}
+
 static int latest_first(const struct dirent **a, const struct dirent **b)
 {
     return strcmp((*b)->d_name, (*a)->d_name);
@@ -55,21 +120,15 @@ static int latest_first(const struct dirent **a, const struct dirent **b)
 int backup_folder_list(const char *folder, struct stored_backup **out, size_t *n)
 {
     struct dirent **entries;
-    int n_entries = scandir(folder, &entries, is_backup, latest_first);
+    int n_entries = scandir(folder, &entries, is_backup_or_entries, latest_first);
     *out = NULL;
     *n = 0;
     if (n_entries < 0)
         return errno;
     *out = memory_grow(NULL, (size_t)n_entries + 1, sizeof **out);
     for (int i = 0; i < n_entries; i++) {
-        char path[SUMS_PATH_MAX];
-        if (find_file(path, folder, entries[i]->d_name, "")) {
-            struct stored_backup *backup = *out + *n;
+        if (describe(folder, entries[i], *out + *n))
             *n += 1;
-            snprintf(backup->name, sizeof backup->name, "%.*s", BACKUP_NAME_MAX - 1,
-                     entries[i]->d_name);
-            backup->is_readable = backup_file_read_position(path, &backup->position);
-        }
         free(entries[i]);
     }
     free(entries);
@@ -84,10 +143,57 @@ static int remove_file(const char *folder, const char *name, const char *suffix)
     return unlink(path) == 0 ? 0 : errno;
 }
 
-/* The checksum file is deleted first, so that a crash cannot leave it behind without its backup. */
+int backup_folder_create_entries(const char *folder, const char *name)
+{
+    char path[SUMS_PATH_MAX], mark[SUMS_PATH_MAX];
+    backup_folder_entries_path(folder, name, path);
+    if (snprintf(mark, sizeof mark, "%s/%s" UNFINISHED_MARK, folder, name) >= (int)sizeof mark)
+        return ENAMETOOLONG;
+    if (mkdir(path, 0700) != 0)
+        return errno;
+    int fd = open(mark, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return errno;
+    close(fd);
+    int code = file_sync_directory(mark);
+    return code == 0 ? file_sync_directory(path) : code;
+}
+
+int backup_folder_confirm_entries(const char *folder, const char *name)
+{
+    return remove_file(folder, name, UNFINISHED_MARK);
+}
+
+/* The newest file is deleted first, so that a crash leaves a shorter chain without a gap. */
+int backup_folder_remove_entries(const char *folder, const char *name)
+{
+    char path[SUMS_PATH_MAX];
+    struct dirent **entries;
+    struct stat found;
+    backup_folder_entries_path(folder, name, path);
+    if (lstat(path, &found) != 0 || !S_ISDIR(found.st_mode))
+        return 0;
+    int n = scandir(path, &entries, is_entries_file, latest_first), code = 0;
+    if (n < 0)
+        return errno;
+    for (int i = 0; i < n; i++) {
+        if (code == 0)
+            code = remove_file(path, entries[i]->d_name, "");
+        free(entries[i]);
+    }
+    free(entries);
+    if (code == 0)
+        code = remove_file(folder, name, UNFINISHED_MARK);
+    /* If the folder is not empty, it has files of the user, which stay. */
+    return code == 0 && rmdir(path) != 0 && errno != ENOTEMPTY ? errno : code;
+}
+
+/* The main file is deleted last, so that a crash cannot leave the others behind without it. */
 int backup_folder_remove(const char *folder, const char *name)
 {
-    int code = remove_file(folder, name, ".sha256");
+    int code = backup_folder_remove_entries(folder, name);
+    if (code == 0)
+        code = remove_file(folder, name, ".sha256");
     return code == 0 ? remove_file(folder, name, "") : code;
 }
 
@@ -97,12 +203,25 @@ void backup_folder_print_files(FILE *out, const char *folder, const char *name)
     fprintf(out, "/%s*", name);
 }
 
-/* Matches the files that an interrupted backup leaves: a partial download, or the temporary file in
- * which file_write_whole prepares the checksum file. */
+/* Matches the files that an interrupted backup may leave: a partial download, the temporary file in
+ * which file_write_whole prepares the checksum file, or a folder of entries. */
 static int is_unfinished(const struct dirent *entry)
 {
     return fnmatch(NAME_PATTERN ".part", entry->d_name, 0) == 0 ||
-           fnmatch(NAME_PATTERN ".sha256.new.??????", entry->d_name, 0) == 0;
+           fnmatch(NAME_PATTERN ".sha256.new.??????", entry->d_name, 0) == 0 ||
+           is_entries_folder(entry);
+}
+
+static int remove_unfinished(const char *folder, const struct dirent *entry)
+{
+    char name[BACKUP_NAME_MAX], path[SUMS_PATH_MAX];
+    if (!is_entries_folder(entry))
+        return remove_file(folder, entry->d_name, "");
+    name_of(entry, name);
+    if (find_file(path, folder, name, ""))
+        return backup_folder_confirm_entries(folder, name);
+    bool is_marked = find_file(path, folder, name, UNFINISHED_MARK);
+    return is_marked || !has_entries(folder, name) ? backup_folder_remove_entries(folder, name) : 0;
 }
 
 int backup_folder_remove_unfinished(const char *folder)
@@ -113,7 +232,7 @@ int backup_folder_remove_unfinished(const char *folder)
         return errno;
     for (int i = 0; i < n; i++) {
         if (code == 0)
-            code = remove_file(folder, entries[i]->d_name, "");
+            code = remove_unfinished(folder, entries[i]);
         free(entries[i]);
     }
     free(entries);

@@ -1,13 +1,15 @@
-/* restore.c - `holdfast restore` turns a backup into the data directory for one node of a new
- * cluster.
+/* restore.c - `holdfast restore` turns a backup, or one moment of a folder of backups, into the
+ * data directory for one node of a new cluster.
  *
  * The operator runs the command separately for each node, so the nodes cannot negotiate a cluster
- * id.  Instead, each run computes the id from the members' addresses, the backup's checksum, and
+ * id.  Instead, each run computes the id from the members' addresses, a checksum of the data, and
  * the flags that affect the restored data.  Nodes with the same data thus get the same id.  Nodes
  * of the old cluster, and nodes that were restored differently, have another id and are refused. */
 #include "new_cluster.h"
+#include "state_flush.h"
 
 #include <holdfast/backup_file.h>
+#include <holdfast/backup_source.h>
 #include <holdfast/checksum.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
@@ -41,38 +43,65 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-enum { FLUSH_BYTES = 8 * 1024 * 1024, FLUSH_POLL_US = 1000 };
-
 struct restore {
+    struct backup_source *source;
+    struct node_config *config;
+    const char *at; /* The value of --at, or NULL. */
     struct restore_point point;
     uint64_t keys; /* The number of keys at the restored revision. */
-    /* The state store may still hold a batch of this state machine's changes, so close the store
-     * before freeing `sm`. */
-    struct statemachine *sm;
+    /* The state machines that replay entries, and that edit the state.  The state store may still
+     * hold a batch of their changes, so close the store before freeing them. */
+    struct statemachine *replayed, *sm;
 };
 
-/* ---- Taking the copied state back to the chosen revision */
+/* ---- Choosing the new cluster's id */
 
-static void on_flushed(void *sm, struct state_job *job)
+static uint64_t checksum_of(uint64_t seed, uint64_t a, uint64_t b, uint64_t c)
 {
-    statemachine_flushed(sm, job);
+    unsigned char bytes[24];
+    little_endian_put(bytes, a, 8);
+    little_endian_put(bytes + 8, b, 8);
+    little_endian_put(bytes + 16, c, 8);
+    return checksum(seed, slice_of(bytes, sizeof bytes));
 }
 
-/* Writes the state machine's buffered changes to the state's file, and waits until they are
- * durable.  On a full disk the store would wait for space forever, so this returns ERR_NO_SPACE
- * instead. */
-static enum err flush(struct statemachine *sm, struct state_store *state)
+/* Completes the restore point and the node's identity.  `sm` has the state before any rollback. */
+static void choose_identity(struct restore *restore, const struct statemachine *sm)
 {
-    struct state_stats stats;
-    raft_index applied;
-    state->ops->submit(state, statemachine_seal(sm, &applied));
-    while (statemachine_sealed(sm)) {
-        usleep(FLUSH_POLL_US);
-        state->ops->drain(state, on_flushed, sm);
-        state->ops->stats(state, &stats);
-        if (stats.space.blocked)
-            return ERR_NO_SPACE;
-    }
+    const struct backup_source *source = restore->source;
+    struct identity *identity = &restore->config->identity;
+    struct restore_point *point = &restore->point;
+    point->revision = source->revision;
+    point->latest = source->newest;
+    identity->lineage = lineage_next((struct lineage){ .origin = source->file.origin },
+                                     point->latest.time_ms, clock_wall_ms());
+    /* From a folder, the data also depends on the replayed entries.  The folder's newest revision
+     * counts too, because the new cluster's first revision is computed from it. */
+    uint64_t of_data = source->file.info.checksum;
+    if (source->folder != NULL)
+        of_data = checksum_of(of_data, statemachine_applied(sm), statemachine_digest(sm),
+                              point->latest.revision);
+    /* Two restores of the same backup should get different cluster ids, so mix the current time
+     * into the id.  That is possible only for a cluster of one node.  In a larger cluster, each
+     * node runs the restore separately, and all must compute the same id. */
+    uint64_t unique = restore->config->n_members == 1 ? identity->lineage.founded_ms : 0;
+    uint64_t of_members = identity->cluster ^ unique;
+    uint64_t cluster = checksum_of(of_data, of_members, point->revision, point->min_revision);
+    identity->cluster = cluster != 0 ? cluster : 1;
+}
+
+/* ---- Taking the copied state to the chosen moment */
+
+/* data_directory_restore calls this callback to replay the log entries of a continuous backup. */
+static enum err replay_entries(void *arg, struct state_store *state, struct raft_position *last)
+{
+    struct restore *restore = arg;
+    enum err err = backup_source_replay(restore->source, state, &restore->replayed);
+    if (err != OK)
+        return err;
+    last->index = statemachine_applied(restore->replayed);
+    last->term = statemachine_applied_term(restore->replayed);
+    choose_identity(restore, restore->replayed);
     return OK;
 }
 
@@ -97,13 +126,16 @@ static bool has_reserves(const struct statemachine *sm, struct state_store *stat
 static enum err edit_state(void *arg, struct state_store *state)
 {
     struct restore *restore = arg;
+    /* The store that the replay used has been closed. */
+    statemachine_free(restore->replayed);
+    restore->replayed = NULL;
     enum err err = statemachine_new(state, &restore->sm);
     struct statemachine *sm = restore->sm;
     for (bool done = false; err == OK && !done;) {
         uint64_t work = WORK_SLICE;
         err = statemachine_restore(sm, &restore->point, &work, &done);
-        if (err == OK && (done || statemachine_unsaved_bytes(sm) >= FLUSH_BYTES))
-            err = flush(sm, state);
+        if (err == OK)
+            err = done ? state_flush_all(sm, state) : state_flush_if_due(sm, state);
     }
     if (err != OK)
         return err;
@@ -113,21 +145,17 @@ static enum err edit_state(void *arg, struct state_store *state)
 
 /* ---- Creating the data directory */
 
-static uint64_t new_cluster_id(uint64_t of_members, uint64_t of_file,
-                               const struct restore_point *point)
+static void print_steps_for_members(const struct restore *restore)
 {
-    unsigned char bytes[24];
-    little_endian_put(bytes, of_members, 8);
-    little_endian_put(bytes + 8, point->revision, 8);
-    little_endian_put(bytes + 16, point->min_revision, 8);
-    uint64_t cluster = checksum(of_file, slice_of(bytes, sizeof bytes));
-    return cluster != 0 ? cluster : 1;
-}
-
-static void print_steps_for_members(const struct restore_point *point)
-{
-    fputs("Restore the same file for each of these nodes", stdout);
-    if (point->revision < point->latest.revision)
+    const struct restore_point *point = &restore->point;
+    bool is_folder = restore->source->folder != NULL;
+    printf("Restore the same %s for each of these nodes",
+           is_folder ? "directory, while no backup adds to it," : "file");
+    /* A replay to a time may include changes of roles and leases after the last revision.  So the
+     * other nodes need the same --at, and not that revision. */
+    if (is_folder && restore->at != NULL)
+        printf(", with --at=%s", restore->at);
+    else if (!is_folder && point->revision < point->latest.revision)
         printf(", with --at=%" PRIu64, point->revision);
     if (point->min_revision != 0)
         printf(", with --min-revision=%" PRIu64, point->min_revision);
@@ -135,19 +163,24 @@ static void print_steps_for_members(const struct restore_point *point)
          "A witness needs no file, only an empty data directory.");
 }
 
-static void print_restored(const struct backup_file *backup, const struct restore *restore,
-                           const struct node_config *config, const char *path)
+static void print_restored(const struct restore *restore, const char *path)
 {
+    const struct backup_source *source = restore->source;
+    const struct backup_file *backup = &source->file;
+    const struct node_config *config = restore->config;
     const struct restore_point *point = &restore->point;
     printf("restored %s into %s\n  %s at revision %" PRIu64, backup->path, path,
            COUNTED(restore->keys, "key"), point->revision);
-    if (point->revision == point->latest.revision)
+    if (source->replays)
+        printf(", after replaying %s",
+               COUNTED(statemachine_applied(restore->sm) - backup->info.index, "log entry"));
+    else if (point->revision == backup->latest.revision)
         printf(", %s, digest %016" PRIx64, SIZE_TEXT(backup->info.size), backup->info.digest);
     printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,
            config->n_members, config->identity.members);
     puts("Unless this is a test copy, first stop all members of the old cluster.");
     if (config->n_members > 1)
-        print_steps_for_members(point);
+        print_steps_for_members(restore);
     else
         puts("Start the node with its flags.");
     puts("The revision then jumps ahead and the history ends, so that watchers list their keys "
@@ -161,30 +194,26 @@ static int refuse_directory(enum err err, const char *message)
 }
 
 static int create_directory(const char *path, const struct options *options,
-                            struct node_config *config, const struct backup_file *backup,
                             struct restore *restore)
 {
-    char message[STORAGE_MESSAGE_MAX];
-    const struct adoption adopt = { edit_state, restore,
-                                    .state_map_bytes = options->state_map_bytes };
-    struct identity *identity = &config->identity;
-    identity->lineage = lineage_next((struct lineage){ .origin = backup->origin },
-                                     backup->latest.time_ms, clock_wall_ms());
-    /* Two restores of the same backup should get different cluster ids, so mix the current time
-     * into the id.  That is possible only for a cluster of one node.  In a larger cluster, each
-     * node runs the restore separately, and all must compute the same id. */
-    uint64_t unique = config->n_members == 1 ? identity->lineage.founded_ms : 0;
-    identity->cluster =
-        new_cluster_id(identity->cluster ^ unique, backup->info.checksum, &restore->point);
-    enum err err = data_directory_restore(path, identity, &backup->file, &adopt, message);
+    char message[STORAGE_MESSAGE_MAX], why[WHY_MAX];
+    const struct backup_source *source = restore->source;
+    const struct adoption adopt = { edit_state, restore, options->state_map_bytes,
+                                    source->replays ? replay_entries : NULL };
+    if (!source->replays)
+        choose_identity(restore, source->file.sm);
+    enum err err = data_directory_restore(path, &restore->config->identity, &source->file.file,
+                                          &adopt, message);
+    if (err == OK) {
+        print_restored(restore, path);
+        if (!server_check_protections(options, restore->sm, why))
+            printf("Note: %s.\n", why);
+    }
+    statemachine_free(restore->replayed);
     statemachine_free(restore->sm);
-    if (err != OK)
-        return refuse_directory(err, message);
-    print_restored(backup, restore, config, path);
-    char why[WHY_MAX];
-    if (!server_check_protections(options, backup->sm, why))
-        printf("Note: %s.\n", why);
-    return EXIT_STATUS_OK;
+    bool has_replay_failed = source->file.message[0] != '\0';
+    return err == OK ? EXIT_STATUS_OK
+                     : refuse_directory(err, has_replay_failed ? source->file.message : message);
 }
 
 /* ---- Checking the flags, and running the command */
@@ -211,34 +240,35 @@ static bool is_age(const char *at)
     return at != NULL && when_parse(slice_text(at), &when, why) && when.kind == WHEN_AGE;
 }
 
-/* Verifies the backup, and sets *point to the revision to restore.  Returns EXIT_STATUS_OK, or
- * prints an error and returns the exit status. */
-static int open_backup(const char *file, const struct new_cluster_flags *flags, uint32_t n_members,
-                       struct backup_file *backup, struct restore_point *point)
+/* Finds and verifies the backup that has the moment to restore.  Returns EXIT_STATUS_OK, or prints
+ * an error and returns the exit status. */
+static int open_backup(const char *path, struct restore *restore)
 {
-    enum err err = backup_file_open(file, backup);
-    if (err == OK)
-        err = backup_file_revision(backup, flags->at, &point->revision);
+    struct backup_source *source = restore->source;
+    char revision[TEXT_NUMBER_MAX];
+    enum err err = backup_source_open(path, restore->at, source);
     if (err != OK)
-        return backup_file_fail(backup, err);
-    if (!backup->has_sha256)
+        return backup_file_fail(&source->file, err);
+    if (!source->file.has_sha256)
         fprintf(stderr,
                 "holdfast: there is no %s.sha256; verifying only the checksums inside the file\n",
-                file);
-    if (n_members > 1 && is_age(flags->at))
-        return usage_error("--at=%s would mean another revision on each node; give all of them "
-                           "--at=%" PRIu64,
-                           flags->at, point->revision);
-    point->latest = backup->latest;
-    return new_cluster_check_jump(point->latest, point->min_revision) ? EXIT_STATUS_OK
-                                                                      : EXIT_STATUS_USAGE;
+                source->file.path);
+    if (restore->config->n_members > 1 && is_age(restore->at))
+        return usage_error(
+            "--at=%s would mean another revision on each node; give all of them --at=%s",
+            restore->at,
+            source->replays ? TIME_TEXT(source->when.value)
+                            : (const char *)text_number(source->revision, revision).data);
+    return new_cluster_check_jump(source->newest, restore->point.min_revision) ? EXIT_STATUS_OK
+                                                                               : EXIT_STATUS_USAGE;
 }
 
-static int run(struct options *options, const struct new_cluster_flags *flags, const char *file,
-               struct backup_file *backup)
+static int run(struct options *options, const struct new_cluster_flags *flags, const char *backup,
+               struct backup_source *source)
 {
     static struct node_config config;
-    struct restore restore = { .point.min_revision = flags->min_revision };
+    struct restore restore = { source, &config, flags->at,
+                               .point.min_revision = flags->min_revision };
     struct restore_announcement announcement;
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], why[WHY_MAX], message[STORAGE_MESSAGE_MAX];
     int status = check_options(options);
@@ -256,10 +286,10 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
      * access.  That user may not be allowed to read the backup, so switch back to root to open
      * it. */
     file_user_suspend();
-    status = open_backup(file, flags, config.n_members, backup, &restore.point);
+    status = open_backup(backup, &restore);
     file_user_resume();
     if (status == EXIT_STATUS_OK)
-        return create_directory(path, options, &config, backup, &restore);
+        return create_directory(path, options, &restore);
     data_directory_withdraw_restore(path, &announcement);
     return status;
 }
@@ -267,11 +297,12 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
 int restore_command(int argc, char **argv)
 {
     static const struct usage usage = {
-        .arguments = "FILE",
-        .summary = "creates the data directory of one node of a new cluster from a backup\n\n"
-                   "Use the flags with which the node will be started.  Run it for each node, with "
-                   "the same\n"
-                   "file.  See holdfast(1).",
+        .arguments = "FILE | DIRECTORY",
+        .summary =
+            "creates the data directory of one node of a new cluster from a backup\n\n"
+            "Use the flags with which the node will be started.  Run it for each node, with "
+            "the same\n"
+            "file.  From a directory of backups, it takes the newest moment.  See holdfast(1).",
         .flags = options_table,
         .groups = OPTION_RESTORE,
         .arguments_min = 1,
@@ -279,10 +310,10 @@ int restore_command(int argc, char **argv)
     };
     static struct options options;
     struct new_cluster_flags flags = { 0 };
-    struct backup_file backup = { 0 };
+    static struct backup_source source;
     int status = new_cluster_read_flags(&usage, &argc, argv, &options, &flags);
     if (status == COMMAND_CONTINUE)
-        status = run(&options, &flags, argv[0], &backup);
-    backup_file_close(&backup);
+        status = run(&options, &flags, argv[0], &source);
+    backup_source_close(&source);
     return status;
 }

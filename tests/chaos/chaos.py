@@ -1,7 +1,7 @@
 """Injects faults into a cluster of real nodes under load, and checks that it stays correct.
 
     tests/run tests/chaos/chaos.py [--nodes N] [--witness] [--seconds N] [--rate N] [--seed N]
-        [--faults NAME,...] [--options NAME,...] [--namespaces] [--machine FIELD=N,...]
+        [--faults NAME,...] [--options NAME,...] [--namespaces] [--machine FIELD=N,...] [--backup]
 
 Eight clients record their requests and responses while faults are injected, alone and combined.  At the end
 all nodes must have the same content, and holdfast-linear must find the history linearizable.  Meanwhile clients
@@ -10,6 +10,7 @@ watch (chaos_watchers.py), compete for a lock (chaos_locks.py) and share a semap
 the nodes' options (chaos_options.py) and their machine (support/machine.py); the longer the run, the slower that may
 be.  After healing, writes must commit, leases must end and the term must stop growing.  A run in which too
 little happened fails: see `Run.check_coverage`.  A run with drills ends with a real recovery or restore (chaos_split.py).
+With --backup, random moments of a continuous backup must match the recorded changes (chaos_backup.py).
 The seed is printed; after a failure all logs and the history are kept."""
 import argparse
 import bisect
@@ -34,6 +35,7 @@ import chaos_readiness
 import chaos_split
 import chaos_wipes
 import chaos_witness
+from chaos_backup import Backup
 from chaos_clients import CLAIMS, ClientPool
 from chaos_locks import Locks
 from chaos_queues import Queues
@@ -60,7 +62,8 @@ def slowdown(rate):
 
 
 class Run:
-    def __init__(self, cluster, seconds, seed, kinds, short_log=False, lying=False, rate=0):
+    def __init__(self, cluster, seconds, seed, kinds, short_log=False, lying=False, rate=0, backup=False):
+        self.backup = Backup(cluster, seed) if backup else None
         self.cluster, self.seconds, self.kinds = cluster, seconds, kinds
         self.seed, self.short_log, self.lying, self.rate = seed, short_log, lying, rate
         self.rng = seeded(seed, "faults")
@@ -195,6 +198,8 @@ class Run:
             if passed > self.seconds and (self.rounds >= min_rounds and self.enough_leaders() or passed > 4 * self.seconds):
                 return
             self.abandon_lease()
+            if self.backup:
+                self.backup.maybe_kill()
             self.round()
 
     def enough_leaders(self):
@@ -225,12 +230,16 @@ class Run:
             node.faults.set(disk.LIE, int(self.lying))
         if self.short_log:
             chaos_members.write_large_values(cluster.wait_leader())
-        with Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster, slowdown(self.rate)) as revisions:
+        with (Watchers(cluster, WATCHERS, self.seed) as watchers, Revisions(cluster, slowdown(self.rate)) as revisions,
+              self.backup or contextlib.nullcontext()):
             if not self.run_clients(cluster):
                 return False
             self.leases_end()
             self.last_write()
             watchers.catch_up()
+            if self.backup and not watchers.problems:
+                self.backup.finish(max(watchers.truth))
+                self.problems += self.backup.check(watchers.truth, self.log)
         self.problems += watchers.problems[:5] + revisions.problems[:5]
         self.count("revisions observed", revisions.observed)
         self.log(f"{len(watchers.truth)} revisions came to {WATCHERS} watchers, which changed nodes "
@@ -470,7 +479,7 @@ def choose_log_keep(kinds, seed):
 
 
 def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Proxy, options=None, machine=None,
-            witness=False, rate=0):
+            witness=False, rate=0, backup=False):
     """Runs one chaos test and returns its problems."""
     log_keep = choose_log_keep(kinds, seed)
     if not log_keep:
@@ -493,7 +502,7 @@ def execute(nodes, seconds, seed, kinds=ALL, lying=False, keep=True, network=Pro
         print("SKIPPED: frozen file systems: a loop device cannot be mounted here")
         kinds = tuple(kind for kind in kinds if kind is not chaos_faults.Freeze) or (chaos_faults.SlowDisk,)
     with chaos_options.applied(cluster, options):
-        return execute_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying, rate), keep)
+        return execute_on(cluster, lambda cluster: Run(cluster, seconds, seed, kinds, log_keep > 0, lying, rate, backup), keep)
 
 
 def cluster_for(nodes, slots, log_keep, network=Proxy, machine=None, witness=False):
@@ -543,6 +552,7 @@ def main():
                         help=f"instead of random ones: none, or some of {','.join(chaos_options.ALL)}")
     parser.add_argument("--machine", type=machines.named,
                         help="instead of a random one, for example flush_ms=200,round_trip_ms=280")
+    parser.add_argument("--backup", action="store_true", help="follows the cluster with a continuous backup, and restores from that")
     parser.add_argument("--lying-disks", action="store_true",
                         help="flushes do nothing: with 'all lose power' the run must fail")
     parser.add_argument("--namespaces", action="store_true",
@@ -557,7 +567,7 @@ def main():
             return 77
     problems = execute(options.nodes, options.seconds, options.seed, named(options.faults),
                     lying=options.lying_disks, options=options.options, machine=options.machine,
-                    witness=options.witness, rate=options.rate,
+                    witness=options.witness, rate=options.rate, backup=options.backup,
                     network=namespaces.Namespaces if options.namespaces else Proxy)
     return 1 if problems else 0
 

@@ -13,7 +13,7 @@ setUpModule = ram_disk.use_in_module
 
 class Chaos(unittest.TestCase):
     def test_three_nodes_stay_linearizable_and_converge(self):
-        self.assertEqual(chaos.execute(3, env_int("HOLDFAST_CHAOS_SECONDS", 28), SEED), [])
+        self.assertEqual(chaos.execute(3, env_int("HOLDFAST_CHAOS_SECONDS", 28), SEED, backup=True), [])
 
 
 if __name__ == "__main__":

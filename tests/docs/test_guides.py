@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""The commands of the README, docs/CLIENTS.md, docs/OPERATIONS.md and docs/UNDO.md do what these pages say.
+"""The commands of the README, docs/CLIENTS.md, docs/OPERATIONS.md, docs/CONTINUOUS_BACKUP.md and docs/UNDO.md do what these pages say.
 test_security_guide.py pastes docs/SECURITY.md, and tests/docs/test_etcd_guide.py the commands that need etcd."""
 import json
 import os
+import signal
 import unittest
 
 from support import ram_disk
@@ -68,6 +69,26 @@ class Guides(unittest.TestCase):
         self.paste(restore)
         for line in restore.splitlines():
             self.cluster.start_node(line.replace("restore monday.backup", "server"))
+        self.assertEqual(self.cluster.wait_ready().get("key").body, b"saved")
+
+    def test_the_guide_to_continuous_backup_works(self):
+        """tests/conformance/test_offsite_backup.py pastes the commands that need rclone."""
+        follow, watch, restore = (blocks("docs/CONTINUOUS_BACKUP.md", heading)[0].replace("/backup", "backup")
+                                  for heading in ("Follow a cluster", "Watch it", "Restore"))
+        with self.cluster.shell(f"exec timeout 120 {follow}") as follower:
+            try:
+                self.assertTrue(any("following the cluster" in line for line in follower.stdout))
+                self.assertEqual(self.node.put("key", b"saved").status, 200)
+                wait_for("the cluster knows of the backup", lambda: self.node.status()["backup_lag_ms"])
+                self.assertRegex(self.paste(watch), r"(?s)the continuous backup lags by.* of entries cover ")
+            finally:
+                follower.send_signal(signal.SIGTERM)
+                follower.communicate()
+        for node in self.cluster.nodes:
+            node.kill()
+        self.paste(restore)
+        for line in restore.splitlines():
+            self.cluster.start_node(line.replace("restore backup", "server"))
         self.assertEqual(self.cluster.wait_ready().get("key").body, b"saved")
 
     def test_the_guide_to_giving_space_back_works(self):

@@ -24,7 +24,7 @@ build() {
 check_packages() {
     lintian --fail-on error,warning "$folder"/*.changes || fail "lintian complains"
     local unit
-    for unit in "$top"/debian/holdfast.service "$top/debian/holdfast@.service" "$top"/debian/*-backup.service; do
+    for unit in "$top"/debian/holdfast.service "$top/debian/holdfast@.service" "$top"/debian/holdfast.*.service; do
         systemd-analyze security --offline=true --threshold=20 "$unit" >"$folder/security.log" ||
             fail "$(tail -n 1 "$folder/security.log")"
     done
@@ -110,6 +110,11 @@ systemctl restart holdfast-backup.timer
 timeout 120 sh -c 'until [ -n "$(systemctl show -P ExecMainExitTimestamp holdfast-backup)" ]; do sleep 0.5; done'
 [ "$(systemctl show -P Result holdfast-backup)" = success ]
 (cd /var/lib/holdfast-backup && sha256sum -c holdfast-*.sha256)
+[ "$(systemctl is-enabled holdfast-follow)" = disabled ]
+systemctl enable --now holdfast-follow
+timeout 120 sh -c 'until holdfast doctor --backup=/var/lib/holdfast-follow | grep -q "entries cover"; do sleep 0.5; done'
+systemctl disable --now holdfast-follow
+[ "$(systemctl show -P Result holdfast-follow)" = success ]
 printf 'id = b\nhttp-addr = localhost:8002\nraft-addr = localhost:9002\n' >/etc/holdfast/b.conf
 echo 'join = localhost:9001' >>/etc/holdfast/b.conf
 timeout 120 systemctl start holdfast@b

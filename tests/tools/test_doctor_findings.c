@@ -582,3 +582,14 @@ LOOP_TEST(a_backup_is_too_old_after_two_days, 0, 2)
            _i == 0 ? "ok       backup: the last one was verified at 1970-01-11T00:00:00.000Z"
                    : "warning  backup: the last one was verified 2 days ago");
 }
+
+/* The node that serves the continuous backup knows its lag best. */
+LOOP_TEST(a_continuous_backup_may_lag_by_a_minute, 0, 2)
+{
+    cluster.nodes[0].backup_lag_ms = UINT64_MAX;
+    cluster.nodes[1].backup_lag_ms = 90 * 1000;
+    cluster.nodes[2].backup_lag_ms = 60 * 1000 + (unsigned)_i;
+    expect(0, (unsigned)_i,
+           _i == 0 ? "ok       backup: the continuous backup lags by"
+                   : "warning  backup: the continuous backup lags by");
+}

@@ -1,5 +1,5 @@
 /* export_command.c - holdfast export: writes the keys of one revision to standard output, from a
- * cluster or from a backup file.
+ * cluster or from a backup.
  *
  * Only one page of keys is in memory at a time.  The last line, with the count and the checksum, is
  * written only if all went well, so `holdfast import` notices an incomplete export. */
@@ -12,6 +12,7 @@
 
 #include <holdfast/backup_checksums.h>
 #include <holdfast/backup_file.h>
+#include <holdfast/backup_source.h>
 #include <holdfast/blob.h>
 #include <holdfast/client.h>
 #include <holdfast/command_line.h>
@@ -20,7 +21,6 @@
 #include <holdfast/limits.h>
 #include <holdfast/progress.h>
 #include <holdfast/slice.h>
-#include <holdfast/snapshot_file.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
@@ -88,10 +88,16 @@ static int export_cluster(struct session *session, struct holdfast_bytes prefix,
 
 /* ---- from a backup */
 
-static enum err write_state(struct statemachine *sm, uint64_t revision, struct slice prefix,
-                            struct export_writer *writer)
+struct backup_export {
+    struct slice prefix;
+    struct export_writer *writer;
+};
+
+static enum err write_state(void *arg, struct statemachine *sm, uint64_t revision)
 {
-    struct list_query query = { .prefix = prefix };
+    const struct backup_export *export = arg;
+    struct export_writer *writer = export->writer;
+    struct list_query query = { .prefix = export->prefix };
     struct blob *after = NULL;
     enum err err = OK;
     for (bool more = true; err == OK && more && end_page(writer);) {
@@ -119,25 +125,15 @@ static enum err write_state(struct statemachine *sm, uint64_t revision, struct s
 static int export_backup(const struct client_flags *flags, struct slice prefix,
                          struct export_writer *writer)
 {
-    struct backup_file backup;
-    uint64_t revision = 0;
-    int status = COMMAND_OK;
-    enum err err = backup_file_open(flags->backup, &backup);
+    struct backup_export export = { prefix, writer };
+    struct backup_source source;
+    enum err err = backup_source_open(flags->backup, flags->call.at, &source);
     if (err == OK)
-        err = backup_file_revision(&backup, flags->call.at, &revision);
-    bool is_open = err == OK;
-    if (is_open)
-        err = write_state(backup.sm, revision, prefix, writer);
-    if (!is_open)
-        status = backup_file_fail(&backup, err);
-    else if (err != OK)
-        status = usage_error("cannot read %s: %s", flags->backup, err_text(err));
-    else if (snapshot_file_has_changed(&backup.file))
-        status = usage_error("%s changed while it was read; discard the output and try again",
-                             flags->backup);
-    else if (!ferror(stdout))
-        export_write_end(writer, revision);
-    backup_file_close(&backup);
+        err = backup_source_read(&source, write_state, &export);
+    int status = err == OK ? COMMAND_OK : backup_file_fail(&source.file, err);
+    if (err == OK && !ferror(stdout))
+        export_write_end(writer, source.revision);
+    backup_source_close(&source);
     return status;
 }
 

@@ -175,10 +175,13 @@ static enum err copy_snapshot(const char *state, const struct creation *creation
     return err == OK ? OK : storage_fail_code(message, code, "write", state);
 }
 
-static enum err edit_state(const char *path, const struct creation *creation, char *message)
+typedef enum err state_fn(void *arg, struct state_store *state);
+
+/* Opens the state that is being built in `path`, and calls `fn` with it. */
+static enum err with_state(const char *path, const struct creation *creation, state_fn *fn,
+                           void *arg, char *message)
 {
-    const struct adoption *adopt = creation->adopt;
-    const struct storage_options options = { .state_map_bytes = adopt->state_map_bytes };
+    const struct storage_options options = { .state_map_bytes = creation->adopt->state_map_bytes };
     char creating[ENV_PATH_MAX];
     struct data_directory dir = { .path = creating, .identity = *creation->identity };
     struct state_store *state;
@@ -188,7 +191,7 @@ static enum err edit_state(const char *path, const struct creation *creation, ch
                              : storage_fail_code(message, code, "create a node in", path);
     if (err != OK)
         return err;
-    err = adopt->edit(adopt->arg, state);
+    err = fn(arg, state);
     state->ops->stats(state, &stats);
     state->ops->close(state);
     enum shortage shortage = stats.space.shortage;
@@ -198,27 +201,63 @@ static enum err edit_state(const char *path, const struct creation *creation, ch
                                                                 : err_text(err));
 }
 
-static enum err build(const char *path, const struct creation *creation, char *message)
+/* Replays entries on the state, and moves the start of the new log behind those entries. */
+static enum err replay(void *arg, struct state_store *state)
 {
-    char log[ENV_PATH_MAX], state[ENV_PATH_MAX];
-    int code = 0;
-    files_make_directory(&code, path, CREATING_DIRECTORY);
-    files_make_directory(&code, path, CREATING_DIRECTORY "/log");
-    files_make_directory(&code, path, CREATING_DIRECTORY "/state");
-    if (code == 0)
-        code = files_join(log, path, CREATING_DIRECTORY "/log");
-    if (code == 0)
-        code = files_join(state, path, CREATING_DIRECTORY "/state");
-    if (code != 0)
-        return storage_fail_code(message, code, "create a node in", path);
-    enum err err = create_one(log, write_log, creation, message);
-    if (err == OK && creation->snapshot != NULL)
-        err = copy_snapshot(state, creation, message);
-    if (err == OK)
-        err = create_one(state, write_state, creation, message);
-    if (err == OK && creation->adopt != NULL && creation->adopt->edit != NULL)
-        err = edit_state(path, creation, message);
+    struct creation *creation = arg;
+    struct raft_position last = { 0 };
+    enum err err = creation->adopt->replay(creation->adopt->arg, state, &last);
+    creation->info.index = last.index;
+    creation->info.term = last.term;
     return err;
+}
+
+/* Creates the folder `creating` with the subfolder `name`, whose path is written to `out`. */
+static enum err make_folder(const char *path, const char *name, char *out, char *message)
+{
+    int code = 0;
+    if (!files_exist(path, CREATING_DIRECTORY))
+        files_make_directory(&code, path, CREATING_DIRECTORY);
+    files_make_directory(&code, path, name);
+    if (code == 0)
+        code = files_join(out, path, name);
+    return code == 0 ? OK : storage_fail_code(message, code, "create a node in", path);
+}
+
+static enum err build(const char *path, struct creation creation, char *message)
+{
+    const struct adoption *adopt = creation.adopt;
+    char log[ENV_PATH_MAX], state[ENV_PATH_MAX];
+    enum err err = make_folder(path, CREATING_DIRECTORY "/log", log, message);
+    if (err == OK)
+        err = make_folder(path, CREATING_DIRECTORY "/state", state, message);
+    if (err == OK && creation.snapshot != NULL)
+        err = copy_snapshot(state, &creation, message);
+    /* Replay before writing the log and the state's identity, because the replay decides where the
+     * log begins, and which id the cluster gets. */
+    if (err == OK && adopt != NULL && adopt->replay != NULL)
+        err = with_state(path, &creation, replay, &creation, message);
+    if (err == OK)
+        err = create_one(log, write_log, &creation, message);
+    if (err == OK)
+        err = create_one(state, write_state, &creation, message);
+    if (err == OK && adopt != NULL && adopt->edit != NULL)
+        err = with_state(path, &creation, adopt->edit, adopt->arg, message);
+    return err;
+}
+
+enum err data_directory_scratch_copy(const char *path, const struct snapshot_file *file,
+                                     enum err (*fn)(void *arg, struct state_store *state),
+                                     void *arg, char *message)
+{
+    const struct identity identity = { 0 };
+    const struct adoption adopt = { 0 };
+    const struct creation creation = { &identity, file, file->info, .adopt = &adopt };
+    char state[ENV_PATH_MAX];
+    enum err err = make_folder(path, CREATING_DIRECTORY "/state", state, message);
+    if (err == OK)
+        err = copy_snapshot(state, &creation, message);
+    return err == OK ? with_state(path, &creation, fn, arg, message) : err;
 }
 
 static void remove_creating(int *code, const char *path)
@@ -230,7 +269,7 @@ static void remove_creating(int *code, const char *path)
 
 enum err create_environments(const char *path, const struct creation *creation, char *message)
 {
-    enum err err = build(path, creation, message);
+    enum err err = build(path, *creation, message);
     int code = 0;
     if (err != OK) {
         /* If this cleanup fails too, the next start removes the folder. */

@@ -198,6 +198,7 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     out->fetching = cJSON_IsObject(tree_get(json, "snapshot_fetch"));
     out->time_ms = number(json, "time_ms");
     out->last_backup_ms = number(json, "last_backup_at_ms");
+    out->backup_lag_ms = number(json, "backup_lag_ms");
     out->file_bytes = number(json, "file_bytes");
     out->unused_bytes = number(json, "unused_bytes");
     out->clock_known = out->time_ms != UINT64_MAX;

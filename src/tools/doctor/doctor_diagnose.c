@@ -28,7 +28,7 @@
 #include "doctor_survivors.h"
 #include "doctor_witness.h"
 
-enum { BACKUP_AGE_MAX_HOURS = 48, HOUR_MS = 3600 * 1000 };
+enum { BACKUP_AGE_MAX_HOURS = 48, BACKUP_LAG_MAX_MS = 60 * 1000, HOUR_MS = 3600 * 1000 };
 
 /* Returns true if some node that is still forming the cluster has heard from `member`.  `holdfast
  * doctor` may be unable to contact `member` directly at this stage.  Members announce their HTTP
@@ -775,6 +775,24 @@ static void check_backup(struct report *report, const struct observed_cluster *c
         passed(report, "backup", "the last one was verified at %s", when);
 }
 
+/* Reports the lag of the continuous backup, if one follows the cluster.  The node that serves the
+ * backup knows the lag best.  The others hear of the backup's progress later, and report more. */
+static void check_backup_lag(struct report *report, const struct observed_cluster *cluster)
+{
+    uint64_t lag_ms = UINT64_MAX;
+    for (uint32_t i = 0; i < cluster->n_nodes; i++)
+        if (doctor_in_cluster(cluster, &cluster->nodes[i]) && cluster->nodes[i].backup_lag_ms != 0)
+            lag_ms = min_u64(lag_ms, cluster->nodes[i].backup_lag_ms);
+    if (lag_ms == UINT64_MAX)
+        return;
+    if (lag_ms > BACKUP_LAG_MAX_MS)
+        warning(report, "backup",
+                "check that holdfast backup --follow is running, and that its disk has space",
+                "the continuous backup lags by %s", DURATION_TEXT(lag_ms * 1000));
+    else
+        passed(report, "backup", "the continuous backup lags by %s", DURATION_TEXT(lag_ms * 1000));
+}
+
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster)
 {
     if (doctor_check_survivors(report, cluster) || doctor_check_fenced_cluster(report, cluster)) {
@@ -798,4 +816,5 @@ void doctor_diagnose(struct report *report, const struct observed_cluster *clust
     check_digests(report, cluster);
     doctor_compare_nodes(report, cluster);
     check_backup(report, cluster);
+    check_backup_lag(report, cluster);
 }

@@ -110,6 +110,9 @@ struct observed_node {
     /* The time of the cluster's last verified backup.  Both 0 and UINT64_MAX mean that no such
      * backup is known. */
     uint64_t last_backup_ms;
+    /* How far the continuous backup lags behind.  Both 0 and UINT64_MAX mean that the node knows of
+     * no such backup. */
+    uint64_t backup_lag_ms;
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
     struct observed_optional client_tls, auth;

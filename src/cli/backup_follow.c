@@ -1,0 +1,460 @@
+/* backup_follow.c - the loop of a continuous backup.
+ *
+ * Several times a second, the loop fetches the newly committed log entries, and appends them
+ * durably to the *current* chain (backup_chain.h).
+ *
+ * To begin a new chain, a child process downloads a full backup.  That may take longer than the
+ * nodes keep their entries, so the *next* chain receives all entries from the start of the
+ * download.  The current chain receives them too, until the next one is complete and replaces it.
+ * So the folder has no gap, even if the download fails.
+ *
+ * Once following has begun, no error ends it.  The loop reports the error and tries again. */
+#include "backup_follow.h"
+
+#include "backup_fetch.h"
+#include "backup_save.h"
+#include "interrupt.h"
+#include "output.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/backup_chain.h>
+#include <holdfast/backup_checksums.h>
+#include <holdfast/backup_file.h>
+#include <holdfast/backup_folder.h>
+#include <holdfast/backup_source.h>
+#include <holdfast/client.h>
+#include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/entry_block.h>
+#include <holdfast/shortage.h>
+#include <holdfast/slice.h>
+
+#include <errno.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum {
+    POLL_MS = 200, /* The time between two requests, unless the backup is catching up. */
+    /* On an idle cluster, a block without entries is stored this often.  Such a block shows that
+     * nothing has happened up to its time. */
+    IDLE_BLOCK_MS = 60 * 1000,
+    LEARN_MEMBERS_MS = 30 * 1000,
+    CHAIN_AGE_DEFAULT_MS = 24 * 3600 * 1000,
+    /* A download is work for the cluster.  So the pause before the next one doubles with each
+     * failure, for example while the backup's disk is full. */
+    DOWNLOAD_PAUSE_MIN_MS = 1000,
+    DOWNLOAD_PAUSE_MAX_MS = 10 * 60 * 1000,
+};
+
+struct chain {
+    char name[BACKUP_NAME_MAX]; /* The name of the full backup, or "" if there is no such chain. */
+    struct chain_writer writer; /* The writer is closed once the chain takes no more entries. */
+    struct log_place begin;     /* Where the next chain's entries begin. */
+    uint64_t began_ms;          /* When the chain began, on the wall clock. */
+    uint64_t cluster_version, backup_bytes;
+};
+
+static const struct chain NO_CHAIN = { .writer = { .folder_fd = -1, .fd = -1 } };
+
+struct follower {
+    struct session *session;
+    const char *folder;
+    struct fetcher fetcher;
+    struct chain current, next;
+    pid_t download; /* The process that downloads the next chain's full backup, or 0. */
+    /* Where the entries of the chains end.  Valid only while one of their writers is open. */
+    struct log_place place;
+    bool has_fetched; /* True once a node has answered with a block. */
+    /* When the loop may next begin a download, store an empty block, and refresh the list of
+     * members.  These times are on the monotonic clock. */
+    uint64_t download_ms, idle_block_ms, learn_ms;
+    uint64_t download_pause_ms;
+    /* The kind of trouble that was last reported.  Lasting trouble is reported only once. */
+    enum trouble { TROUBLE_NONE, TROUBLE_CLUSTER, TROUBLE_DISK } trouble;
+};
+
+static volatile sig_atomic_t is_stopping;
+
+static void on_interrupt(int number)
+{
+    (void)number;
+    is_stopping = true;
+}
+
+__attribute__((format(printf, 1, 2))) static void say(const char *format, ...)
+{
+    char line[BACKUP_MESSAGE_MAX + SUMS_PATH_MAX];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(line, sizeof line, format, args);
+    va_end(args);
+    fflush(stdout);
+    fprintf(stderr, "holdfast: %s\n", line);
+    fflush(stderr);
+}
+
+/* Records the kind of trouble, and returns true if it differs from the last one. */
+static bool is_news(struct follower *follower, enum trouble trouble)
+{
+    bool differs = follower->trouble != trouble;
+    follower->trouble = trouble;
+    return differs;
+}
+
+static bool is_open(const struct chain *chain)
+{
+    return chain->writer.folder_fd >= 0;
+}
+
+static bool has_place(const struct follower *follower)
+{
+    return is_open(&follower->current) || is_open(&follower->next);
+}
+
+/* If the last file cannot be finished, it stays open, and can be restored all the same. */
+static void end_chain(struct chain *chain)
+{
+    if (is_open(chain))
+        chain_writer_finish_file(&chain->writer);
+    chain_writer_close(&chain->writer);
+}
+
+static void path_of(const struct follower *follower, const char *name, char out[SUMS_PATH_MAX])
+{
+    snprintf(out, SUMS_PATH_MAX, "%s/%s", follower->folder, name);
+}
+
+static uint64_t size_of(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 ? (uint64_t)status.st_size : 0;
+}
+
+/* ---- Continuing the newest chain after a restart */
+
+static void resume_chain(struct follower *follower, const struct stored_backup *backup)
+{
+    struct chain *chain = &follower->current;
+    struct chain_extent extent;
+    char path[SUMS_PATH_MAX];
+    chain_read(follower->folder, backup, NULL, NULL, &extent);
+    if (extent.fault[0] != '\0') {
+        say("%s; that chain cannot be continued", extent.fault);
+        return;
+    }
+    if (extent.blocks == 0 ||
+        chain_writer_open(&chain->writer, follower->folder, backup->name, &extent) != 0)
+        return;
+    path_of(follower, backup->name, path);
+    snprintf(chain->name, sizeof chain->name, "%s", backup->name);
+    chain->began_ms = extent.begin_ms;
+    chain->cluster_version = extent.cluster_version;
+    chain->backup_bytes = size_of(path);
+    follower->place = extent.end;
+    say("continuing %s after revision %" PRIu64, path, extent.latest.revision);
+}
+
+static void resume(struct follower *follower)
+{
+    struct stored_backup *backups;
+    size_t n;
+    if (backup_source_list(follower->folder, &backups, &n) == 0 && n > 0 && backups[0].is_readable)
+        resume_chain(follower, &backups[0]);
+    free(backups);
+}
+
+/* ---- Beginning a new chain */
+
+const char *backup_follow_why_new_chain(const struct chain_facts *facts)
+{
+    if (facts->version != facts->first_version)
+        return "the cluster version has changed";
+    if (facts->entries_bytes >= max_u64(facts->backup_bytes, CHAIN_ENTRIES_BYTES_MIN))
+        return "the entries have become larger than their full backup";
+    return facts->age_ms >= facts->age_max_ms ? "the current chain has reached its age" : NULL;
+}
+
+static const char *why_new_chain(const struct follower *follower, const struct entry_block *block)
+{
+    const struct chain *current = &follower->current;
+    uint64_t age_max_ms = follower->session->flags.chain_age_ms;
+    if (!is_open(current))
+        return "there is none to continue";
+    return backup_follow_why_new_chain(&(struct chain_facts){
+        .backup_bytes = current->backup_bytes,
+        .entries_bytes = current->writer.bytes,
+        .age_ms = excess(block->time_ms, current->began_ms),
+        .age_max_ms = age_max_ms != 0 ? age_max_ms : CHAIN_AGE_DEFAULT_MS,
+        .first_version = current->cluster_version,
+        .version = block->cluster_version,
+    });
+}
+
+/* The child must not outlive a parent that is killed, because it shares the folder's lock. */
+static _Noreturn void run_download(struct follower *follower, pid_t parent)
+{
+    struct backup_position position;
+    char path[SUMS_PATH_MAX];
+    interrupt_restore();
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent || is_stopping)
+        _exit(COMMAND_NOT_FOUND);
+    path_of(follower, follower->next.name, path);
+    int status = backup_save_file(follower->session, path, &position);
+    fflush(NULL);
+    _exit(status);
+}
+
+static void discard_next_chain(struct follower *follower)
+{
+    chain_writer_close(&follower->next.writer);
+    if (follower->next.name[0] != '\0')
+        backup_folder_remove_entries(follower->folder, follower->next.name);
+    follower->next = NO_CHAIN;
+    follower->download_ms = clock_monotonic_ms() + follower->download_pause_ms;
+    follower->download_pause_ms = min_u64(2 * follower->download_pause_ms, DOWNLOAD_PAUSE_MAX_MS);
+}
+
+/* Begins a chain whose first block is `block`.  The download is requested after that block was
+ * made, so the full backup includes at least the entries before the block.  Returns 0 or an
+ * errno. */
+static int begin_next_chain(struct follower *follower, const struct entry_block *block,
+                            struct slice bytes)
+{
+    struct chain *next = &follower->next;
+    const struct chain_extent empty = { .end = block->begin };
+    next->begin = block->begin;
+    next->began_ms = block->time_ms;
+    next->cluster_version = block->cluster_version;
+    int code = backup_folder_new_name(clock_wall_ms(), next->name);
+    if (code == 0)
+        code = backup_folder_create_entries(follower->folder, next->name);
+    if (code == 0)
+        code = chain_writer_open(&next->writer, follower->folder, next->name, &empty);
+    if (code == 0)
+        code = chain_writer_append(&next->writer, bytes, block->end.index, clock_monotonic_ms());
+    if (code != 0)
+        return code;
+    fflush(NULL);
+    pid_t parent = getpid(), child = fork();
+    if (child == 0)
+        run_download(follower, parent);
+    if (child < 0)
+        return errno;
+    follower->download = child;
+    return 0;
+}
+
+/* Returns true if the next chain's entries continue the full backup that was downloaded for it.
+ * They do not if the cluster was replaced during the download. */
+static bool belongs_to_next_chain(const struct follower *follower,
+                                  const struct backup_position *position)
+{
+    const struct log_place *begin = &follower->next.begin;
+    return position->cluster == begin->cluster && position->timeline == begin->timeline &&
+           position->index >= begin->index;
+}
+
+/* Makes the next chain the current one if its full backup has arrived, and otherwise discards it.
+ * A backup gets its final name only after it has been verified, so the file is proof enough. */
+static void on_download_ended(struct follower *follower)
+{
+    struct stored_backup newest = { .is_readable = true };
+    char path[SUMS_PATH_MAX];
+    follower->download = 0;
+    memcpy(newest.name, follower->next.name, sizeof newest.name);
+    path_of(follower, newest.name, path);
+    if (!backup_file_read_position(path, &newest.position) ||
+        !belongs_to_next_chain(follower, &newest.position)) {
+        discard_next_chain(follower);
+        return;
+    }
+    backup_folder_confirm_entries(follower->folder, newest.name);
+    end_chain(&follower->current);
+    follower->current = follower->next;
+    follower->current.backup_bytes = size_of(path);
+    follower->next = NO_CHAIN;
+    follower->download_pause_ms = DOWNLOAD_PAUSE_MIN_MS;
+    follower->download_ms = clock_monotonic_ms() + DOWNLOAD_PAUSE_MIN_MS;
+    if (follower->session->flags.backups_kept > 0)
+        backup_save_rotate(&follower->session->flags, follower->folder, &newest);
+    if (is_open(&follower->current))
+        say("following the cluster in %s", path);
+}
+
+static void cancel_download(struct follower *follower)
+{
+    if (follower->download == 0)
+        return;
+    kill(follower->download, SIGKILL);
+    while (waitpid(follower->download, NULL, 0) < 0 && errno == EINTR)
+        continue;
+    on_download_ended(follower);
+    backup_folder_remove_unfinished(follower->folder);
+}
+
+/* ---- Storing entries */
+
+static void report_disk(struct follower *follower, int code)
+{
+    if (is_news(follower, TROUBLE_DISK))
+        say("cannot write to %s: %s; the backup lags until that is fixed", follower->folder,
+            shortage_strerror(code, follower->folder));
+}
+
+/* Appends the block to the open chains.  Returns false if it must be fetched again. */
+static bool store(struct follower *follower, const struct entry_block *block, struct slice bytes)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    struct chain *current = &follower->current, *next = &follower->next;
+    int code = 0;
+    if (is_open(current))
+        code = chain_writer_append(&current->writer, bytes, block->end.index, now_ms);
+    /* If files of the chain were deleted, further entries could not be restored. */
+    if (code == ENOENT)
+        chain_writer_close(&current->writer);
+    if (code != 0) {
+        report_disk(follower, code);
+        return false;
+    }
+    if (is_open(next))
+        code = chain_writer_append(&next->writer, bytes, block->end.index, now_ms);
+    if (code != 0) {
+        report_disk(follower, code);
+        chain_writer_close(&next->writer);
+        cancel_download(follower);
+    }
+    follower->idle_block_ms = now_ms + IDLE_BLOCK_MS;
+    return true;
+}
+
+/* Stores the block, and begins a new chain if one is due.  Returns true if more entries wait. */
+static bool on_block(struct follower *follower, const struct entry_block *block, struct slice bytes)
+{
+    uint64_t now_ms = clock_monotonic_ms();
+    bool may_begin = follower->download == 0 && now_ms >= follower->download_ms && !is_stopping;
+    const char *why = may_begin ? why_new_chain(follower, block) : NULL;
+    bool is_worth_storing =
+        block->n > 0 || now_ms >= follower->idle_block_ms || why != NULL || is_stopping;
+    if (is_worth_storing && !store(follower, block, bytes))
+        return false;
+    follower->place = block->end;
+    if (why != NULL) {
+        say("beginning a new chain, because %s", why);
+        int code = begin_next_chain(follower, block, bytes);
+        if (code != 0) {
+            report_disk(follower, code);
+            discard_next_chain(follower);
+            return false;
+        }
+    }
+    if (has_place(follower) && is_news(follower, TROUBLE_NONE))
+        say("saving entries again");
+    if (now_ms >= follower->learn_ms) {
+        backup_fetch_learn_members(&follower->fetcher);
+        follower->learn_ms = now_ms + LEARN_MEMBERS_MS;
+    }
+    return !entry_block_is_complete(block);
+}
+
+/* A download that is under way may finish.  It then gives a short chain, which is better than none
+ * if the backup falls behind again and again. */
+static void on_gap(struct follower *follower, const struct holdfast_result *result)
+{
+    if (result->error == HOLDFAST_COMPACTED)
+        say("the nodes have dropped the entries after %" PRIu64 ", so the chain ends there",
+            follower->place.index);
+    else
+        say("the cluster was restored, recovered or replaced, so the chain ends");
+    end_chain(&follower->current);
+    end_chain(&follower->next);
+}
+
+/* Returns true for an error that is caused by the command line, and that waiting will not fix. */
+static bool is_refusal(const struct holdfast_result *result)
+{
+    return result->error == HOLDFAST_UNAUTHENTICATED || result->error == HOLDFAST_FORBIDDEN ||
+           result->error == HOLDFAST_UNTRUSTED || result->error == HOLDFAST_BAD_ARGUMENT ||
+           result->error == HOLDFAST_NOT_FOUND;
+}
+
+/* Fetches and stores one block.  Returns COMMAND_CONTINUE, or the exit status if the cluster has
+ * refused the very first request.  Sets *has_more if further entries are waiting. */
+static int step(struct follower *follower, bool *has_more)
+{
+    const struct log_place *place = has_place(follower) ? &follower->place : NULL;
+    struct fetched fetched = backup_fetch(&follower->fetcher, place, is_open(&follower->current));
+    struct holdfast_result *result = fetched.result;
+    *has_more = false;
+    if (fetched.outcome == FETCH_FAILED && !follower->has_fetched && is_refusal(result))
+        return client_fail(follower->session, result);
+    if (fetched.outcome == FETCH_OK)
+        *has_more =
+            on_block(follower, &fetched.block, slice_of(result->json.data, result->json.size));
+    else if (fetched.outcome == FETCH_GAP && place != NULL)
+        on_gap(follower, result);
+    else if (is_news(follower, TROUBLE_CLUSTER))
+        say("cannot fetch entries: %s; trying again",
+            result->error != HOLDFAST_OK
+                ? result->message
+                : "the response is damaged, or comes from a later release of Holdfast");
+    follower->has_fetched = follower->has_fetched || fetched.outcome != FETCH_FAILED;
+    holdfast_result_free(result);
+    return COMMAND_CONTINUE;
+}
+
+static int follow(struct follower *follower)
+{
+    int status = COMMAND_CONTINUE;
+    bool has_more;
+    while (status == COMMAND_CONTINUE && !is_stopping) {
+        uint64_t due_ms = clock_monotonic_ms() + POLL_MS;
+        if (follower->download != 0 && waitpid(follower->download, NULL, WNOHANG) != 0)
+            on_download_ended(follower);
+        status = step(follower, &has_more);
+        if (status == COMMAND_CONTINUE && !has_more && !is_stopping)
+            usleep((useconds_t)excess(due_ms, clock_monotonic_ms()) * 1000);
+    }
+    cancel_download(follower);
+    /* Fetch once more, to save the writes that were acknowledged just before the signal. */
+    if (status == COMMAND_CONTINUE && is_open(&follower->current))
+        status = step(follower, &has_more);
+    end_chain(&follower->current);
+    return status == COMMAND_CONTINUE ? COMMAND_OK : status;
+}
+
+int backup_follow(struct session *session, const char *folder)
+{
+    struct follower follower = {
+        .session = session,
+        .folder = folder,
+        .fetcher.db = session->db,
+        .current = NO_CHAIN,
+        .next = NO_CHAIN,
+        .download_pause_ms = DOWNLOAD_PAUSE_MIN_MS,
+    };
+    int fd = -1, status;
+    int code = backup_save_lock_folder(folder, &fd);
+    if (code == 0 && access(folder, W_OK) != 0)
+        code = errno;
+    if (code == 0) {
+        is_stopping = false;
+        interrupt_catch(on_interrupt);
+        resume(&follower);
+        status = follow(&follower);
+        interrupt_restore();
+    } else {
+        status = command_fail(COMMAND_NOT_FOUND, "cannot use the directory %s: %s", folder,
+                              shortage_strerror(code, folder));
+    }
+    if (fd >= 0)
+        close(fd);
+    return status;
+}

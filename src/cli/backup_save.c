@@ -1,0 +1,504 @@
+/* backup_save.c - downloads a snapshot from any node into a file, for holdfast backup.
+ *
+ * The download goes to FILE.part, called the part file here.  It is renamed to FILE only when it is
+ * complete, verified and flushed, and its SHA-256 goes into FILE.sha256.  The command then reports
+ * the backup to the cluster.  With --keep, it finally deletes old backups by the rules in
+ * backup_rotation.h.
+ *
+ * Concurrent backups to the same file or directory take turns, by flock(2). */
+#include "backup_save.h"
+
+#include "interrupt.h"
+#include "output.h"
+
+#include <holdfast/backup_checksums.h>
+#include <holdfast/backup_rotation.h>
+#include <holdfast/blob.h>
+#include <holdfast/client.h>
+#include <holdfast/clock.h>
+#include <holdfast/command_line.h>
+#include <holdfast/descriptors.h>
+#include <holdfast/err.h>
+#include <holdfast/json.h>
+#include <holdfast/progress.h>
+#include <holdfast/secret_file.h>
+#include <holdfast/shortage.h>
+#include <holdfast/statemachine_members.h>
+#include <holdfast/text.h>
+#include <holdfast/values.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* The destination of one backup, and the state of its download. */
+struct target {
+    const char *file; /* The backup's final name, or NULL if it goes to standard output. */
+    char part[SUMS_PATH_MAX];
+    int fd;
+    struct checksums *sums;
+    struct holdfast_snapshot snapshot;
+    char node[HOLDFAST_URL_MAX];
+    uint64_t written;
+    /* Why no cluster could be restored from the snapshot's Raft index and term
+     * (backup_file_check_index), or NULL.  It is set only for a backup to standard output. */
+    const char *fault;
+    /* The backup's revision and timeline, which say how recent its data is.  verify() sets this
+     * field. */
+    struct backup_position position;
+    int write_errno; /* The errno of a failed write to the file, or 0. */
+    /* True if the download had to start over after part of it went to standard output, which cannot
+     * be rewound. */
+    bool output_spoiled;
+};
+
+/* ---- the callbacks that receive the download */
+
+static bool on_begin(void *arg, const struct holdfast_snapshot *snapshot)
+{
+    struct target *target = arg;
+    if (target->file == NULL)
+        /* Standard output cannot be rewound.  If a failed download from another node has already
+         * written to it, the output is spoiled. */
+        target->output_spoiled = target->written > 0;
+    else if (ftruncate(target->fd, 0) != 0 || lseek(target->fd, 0, SEEK_SET) != 0)
+        target->write_errno = errno;
+    target->snapshot = *snapshot;
+    snprintf(target->node, sizeof target->node, "%s", snapshot->node);
+    target->snapshot.node = target->node;
+    target->written = 0;
+    progress_line_clear();
+    checksums_reset(target->sums);
+    /* A backup file is verified completely after the download, but a backup to standard output
+     * cannot be read back.  In that case, at least check that the snapshot's Raft index and term
+     * are plausible. */
+    if (target->file == NULL)
+        target->fault = backup_file_check_index(snapshot->index, snapshot->term);
+    return target->write_errno == 0 && !target->output_spoiled && target->fault == NULL;
+}
+
+static bool on_data(void *arg, const void *data, size_t size)
+{
+    struct target *target = arg;
+    checksums_add(target->sums, data, size);
+    if (descriptors_write_all(target->fd, data, size) != size) {
+        target->write_errno = errno;
+        return false;
+    }
+    target->written += size;
+    progress_line_show("downloading", target->written, target->snapshot.size, PROGRESS_BYTES);
+    return true;
+}
+
+/* ---- taking turns with other backups */
+
+/* Tries to lock the file without waiting.  Returns false only if another process holds the lock.
+ * Other errors count as success, because some network file systems cannot lock at all. */
+static bool try_lock(int fd)
+{
+    return flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+}
+
+/* Locks the file or directory `fd`, and waits while another backup holds it.  It polls instead of
+ * blocking in flock, because under ThreadSanitizer a blocked flock would keep the handler for
+ * Ctrl-C from running. */
+static void wait_for_lock(int fd, const char *path)
+{
+    enum { POLL_US = 100 * 1000 };
+    if (try_lock(fd))
+        return;
+    fprintf(stderr, "holdfast: waiting for another backup to %s\n", path);
+    fflush(stderr);
+    while (!try_lock(fd))
+        usleep(POLL_US);
+}
+
+/* ---- the file */
+
+static const struct target *unfinished;
+
+/* Returns true if the temporary path target->part (FILE.part) still refers to the file that we have
+ * open.  Another backup may have renamed or deleted that file. */
+static bool is_part(const struct target *target)
+{
+    struct stat opened, named;
+    return fstat(target->fd, &opened) == 0 && lstat(target->part, &named) == 0 &&
+           opened.st_ino == named.st_ino;
+}
+
+/* Deletes the temporary file FILE.part, unless another backup has locked or replaced it. */
+static void remove_part(const struct target *target)
+{
+    if (try_lock(target->fd) && is_part(target))
+        (void)unlink(target->part);
+}
+
+/* Deletes the partly downloaded backup and exits.  The node need not be told, because it drops its
+ * snapshot when the connection closes. */
+static void on_interrupt(int number)
+{
+    remove_part(unfinished);
+    interrupt_exit(number);
+}
+
+static int refuse_file(const char *what, const char *file, int code)
+{
+    return command_fail(COMMAND_NOT_FOUND, "cannot %s %s: %s", what, file,
+                        shortage_strerror(code, file));
+}
+
+/* Removes an existing FILE.part, the temporary file of a download.  If another backup is still
+ * writing that file, waits for it to finish first.  We never reuse the file, because another user
+ * may own it or have it open.  Returns 0 or an errno. */
+static int clear_part(struct target *target)
+{
+    target->fd = open(target->part, O_WRONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (target->fd < 0)
+        return errno == ENOENT ? 0 : errno;
+    wait_for_lock(target->fd, target->file);
+    int code = is_part(target) && unlink(target->part) != 0 ? errno : 0;
+    close(target->fd);
+    return code;
+}
+
+/* Creates FILE.part with all signals blocked.  The signal handler needs `target->fd` to delete the
+ * file, so a signal before that assignment would leave the file behind. */
+static void create_part(struct target *target)
+{
+    sigset_t all, before;
+    sigfillset(&all);
+    pthread_sigmask(SIG_BLOCK, &all, &before);
+    target->fd = open(target->part, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+}
+
+/* Checks that FILE, FILE.part and FILE.sha256 may all be created or replaced.  Returns false with a
+ * message in `why`. */
+static bool check_names(const char *file, char *why)
+{
+    static const char *const suffixes[] = { "", ".part", ".sha256" };
+    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+        char name[SUMS_PATH_MAX];
+        snprintf(name, sizeof name, "%s%s", file, suffixes[i]);
+        if (!file_is_replaceable(name, why))
+            return false;
+    }
+    return true;
+}
+
+static int open_target(struct target *target, const char *file, bool force)
+{
+    char why[WHY_MAX];
+    struct stat found;
+    target->fd = STDOUT_FILENO;
+    if (strcmp(file, "-") == 0)
+        return isatty(STDOUT_FILENO)
+                   ? usage_error(
+                         "cannot write a backup to a terminal: name a file, or redirect the output")
+                   : COMMAND_OK;
+    if (strpbrk(file, "\n\\") != NULL || strlen(file) > SUMS_PATH_MAX - 32)
+        return usage_error("the file name is too long, or contains a backslash or a line break");
+    if (!check_names(file, why))
+        return usage_error("%s, or - for standard output", why);
+    target->file = file;
+    snprintf(target->part, sizeof target->part, "%s.part", file);
+    while (force || lstat(file, &found) != 0) {
+        create_part(target);
+        if (target->fd < 0) {
+            int code = errno == EEXIST ? clear_part(target) : errno;
+            if (code != 0)
+                return refuse_file("write", target->part, code);
+            continue;
+        }
+        wait_for_lock(target->fd, file);
+        if (is_part(target))
+            return COMMAND_OK;
+        close(target->fd);
+    }
+    return usage_error("%s already exists; name another file, or use --force to replace it", file);
+}
+
+/* Flushes the file, gives it its final name, and writes the checksum file. */
+static int finish_file(struct target *target, const char *sha256)
+{
+    char old[SUMS_PATH_MAX + 16], why[WHY_MAX];
+    int code = fsync(target->fd) == 0 ? 0 : errno;
+    snprintf(old, sizeof old, "%s.sha256", target->file);
+    if (code == 0 && unlink(old) != 0 && errno != ENOENT)
+        code = errno;
+    if (code == 0 && rename(target->part, target->file) != 0)
+        code = errno;
+    if (code == 0)
+        code = file_sync_directory(target->file);
+    if (code != 0)
+        return refuse_file("finish", target->file, code);
+    return checksums_write(target->file, sha256, why) ? COMMAND_OK
+                                                      : command_fail(COMMAND_NOT_FOUND, "%s", why);
+}
+
+static int check_transfer(const struct target *target)
+{
+    const char *name = target->file != NULL ? target->file : "the output";
+    if (target->written == target->snapshot.size &&
+        checksums_xxh3(target->sums) == target->snapshot.checksum)
+        return COMMAND_OK;
+    return command_fail(COMMAND_NO_CLUSTER,
+                        "the copy was damaged in transit from %s: %s is not a valid backup; try "
+                        "again",
+                        target->node, name);
+}
+
+static int refuse_copy(const struct target *target, const char *fault)
+{
+    return command_fail(COMMAND_NOT_FOUND,
+                        "the copy from %s is not a valid backup: it %s; see: holdfast doctor",
+                        target->node, fault);
+}
+
+/* Checks the downloaded file in the same way as `holdfast restore`, and returns the exit status.
+ * Stores the backup's revision and timeline in `target->position`.  (The timeline is an id that
+ * changes when a cluster starts again without data.) */
+static int verify(struct target *target)
+{
+    struct backup_file backup;
+    int status = COMMAND_OK;
+    if (backup_file_open(target->part, &backup) != OK)
+        status = backup.fault[0] != '\0' ? refuse_copy(target, backup.fault)
+                                         : command_fail(COMMAND_NOT_FOUND, "%s", backup.message);
+    else if (backup.info.checksum != target->snapshot.checksum)
+        status = refuse_copy(target, "has changed on this disk");
+    else
+        target->position = (struct backup_position){ .timeline = statemachine_timeline(backup.sm),
+                                                     .revision = backup.info.revision };
+    backup_file_close(&backup);
+    return status;
+}
+
+/* The reasons why an old backup must not be deleted or replaced.  Each text continues a message
+ * that ends in "a backup" or "3 backups". */
+static const char *const protections[] = {
+    [BACKUP_OTHER_TIMELINE] =
+        "from another timeline: this cluster does not descend from that data, "
+        "and may have started empty after losing it",
+    [BACKUP_LATER_REVISION] =
+        "with a later revision than the new one: the node that was asked lags "
+        "behind, or has lost writes",
+    [BACKUP_UNREADABLE] = "that this program cannot read; holdfast doctor --backup=FILE says why",
+};
+
+/* Refuses to overwrite an existing backup that may have data which the new backup lacks, for
+ * example because the cluster has restarted empty.  Without this check, a nightly job with --force
+ * could destroy the only good backup.  An existing file that is not a backup may be overwritten.
+ * Returns the exit status. */
+static int check_replaced_backup(const struct target *target)
+{
+    struct backup_position old;
+    if (!backup_file_may_be_backup(target->file))
+        return COMMAND_OK;
+    enum backup_fate fate = backup_file_read_position(target->file, &old)
+                                ? backup_rotation_compare(old, target->position)
+                                : BACKUP_UNREADABLE;
+    if (fate == BACKUP_EXPIRED)
+        return COMMAND_OK;
+    return command_fail(COMMAND_NOT_FOUND,
+                        "%s was not replaced, because it is a backup %s; name another file, or "
+                        "remove that one first",
+                        target->file, protections[fate]);
+}
+
+/* Reports the finished backup to the cluster, which records the time for monitoring.  A failure is
+ * only a warning, because the backup itself is good. */
+static void report_to_cluster(struct session *session)
+{
+    struct holdfast_result *result = holdfast_backup_verified(session->db, &session->call);
+    if (result->error != HOLDFAST_OK)
+        fprintf(stderr,
+                "holdfast: the backup is good, but the cluster has not recorded its time: %s\n",
+                result->message);
+    holdfast_result_free(result);
+}
+
+static void print_summary(const struct target *target, const struct client_flags *flags,
+                          const char *sha256)
+{
+    const struct holdfast_snapshot *snapshot = &target->snapshot;
+    FILE *out = target->file != NULL ? stdout : stderr;
+    if (flags->json) {
+        struct json json;
+        json_init_object(&json);
+        json_text(&json, "file", target->file != NULL ? target->file : "-");
+        json_u64(&json, "bytes", snapshot->size);
+        json_text(&json, "node", target->node);
+        json_u64(&json, "index", snapshot->index);
+        json_u64(&json, "term", snapshot->term);
+        json_u64(&json, "revision", snapshot->revision);
+        json_u64(&json, "keys", snapshot->keys);
+        json_id(&json, "digest", snapshot->digest);
+        json_id(&json, "checksum", snapshot->checksum);
+        json_text(&json, "sha256", sha256);
+        json_print_object(&json, out);
+        return;
+    }
+    fprintf(out, "%s: %s, %s at revision %" PRIu64 ", digest %016" PRIx64 ", from %s\n",
+            target->file != NULL ? target->file : "written", SIZE_TEXT(snapshot->size),
+            COUNTED(snapshot->keys, "key"), snapshot->revision, snapshot->digest, target->node);
+}
+
+/* ---- saving one backup */
+
+static int fetch(struct session *session, struct target *target)
+{
+    const struct holdfast_sink sink = { sizeof sink, on_begin, on_data, target };
+    progress_line_show("downloading", 0, 0, PROGRESS_BYTES);
+    struct holdfast_result *result = holdfast_get_snapshot(session->db, &sink, &session->call);
+    progress_line_clear();
+    if (result->error == HOLDFAST_OK) {
+        client_note(session, result);
+        holdfast_result_free(result);
+        return check_transfer(target);
+    }
+    if (target->write_errno == 0 && !target->output_spoiled && target->fault == NULL)
+        return client_fail(session, result);
+    holdfast_result_free(result);
+    if (target->fault != NULL)
+        return refuse_copy(target, target->fault);
+    if (target->output_spoiled)
+        return command_fail(COMMAND_NO_CLUSTER,
+                            "the transfer was interrupted, so the output is not a valid backup; "
+                            "try again");
+    return refuse_file("write", target->file != NULL ? target->part : "standard output",
+                       target->write_errno);
+}
+
+static int save(struct session *session, struct target *target)
+{
+    char sha256[SHA256_TEXT_MAX];
+    target->sums = checksums_new();
+    int status = fetch(session, target);
+    checksums_sha256(target->sums, sha256);
+    if (status == COMMAND_OK && target->file != NULL)
+        status = verify(target);
+    if (status == COMMAND_OK && target->file != NULL)
+        status = check_replaced_backup(target);
+    if (status == COMMAND_OK && target->file != NULL)
+        status = finish_file(target, sha256);
+    if (status == COMMAND_OK)
+        print_summary(target, &session->flags, sha256);
+    else if (target->file != NULL)
+        remove_part(target);
+    if (status == COMMAND_OK && session->call.consistency == HOLDFAST_STALE)
+        fputs("holdfast: a stale backup may lack acknowledged writes, even some that are in the "
+              "node's log. If the majority is lost, keep the node's data directory: "
+              "`holdfast recover` applies its whole log\n",
+              stderr);
+    else if (status == COMMAND_OK && target->file != NULL)
+        report_to_cluster(session);
+    if (target->file != NULL)
+        close(target->fd);
+    checksums_free(target->sums);
+    return status;
+}
+
+int backup_save_file(struct session *session, const char *file, struct backup_position *position)
+{
+    struct target target = { .fd = -1 };
+    unfinished = &target;
+    interrupt_catch(on_interrupt);
+    int status = open_target(&target, file, session->flags.force);
+    if (status == COMMAND_OK)
+        status = save(session, &target);
+    interrupt_restore();
+    unfinished = NULL;
+    *position = target.position;
+    return status;
+}
+
+/* ---- a directory of backups */
+
+/* Reports the old backups that were kept for the reason `fate`.  Prints why they were not deleted,
+ * and an `rm` command that removes them.  fates[i] says what was decided for backups[i]. */
+static void report_protected(const char *folder, const struct stored_backup *backups, size_t n,
+                             const enum backup_fate *fates, enum backup_fate fate)
+{
+    uint64_t count = 0;
+    bool has_folders = false;
+    for (size_t i = 0; i < n; i++) {
+        if (fates[i] != fate)
+            continue;
+        count++;
+        has_folders = has_folders || backups[i].has_entries;
+    }
+    if (count == 0)
+        return;
+    fflush(stdout);
+    fprintf(stderr, "holdfast: kept %s %s. If that data is no longer needed, run: rm%s",
+            COUNTED(count, "backup"), protections[fate], has_folders ? " -r" : "");
+    for (size_t i = 0; i < n; i++)
+        if (fates[i] == fate)
+            backup_folder_print_files(stderr, folder, backups[i].name);
+    fputc('\n', stderr);
+}
+
+int backup_save_rotate(const struct client_flags *flags, const char *folder,
+                       const struct stored_backup *newest)
+{
+    struct stored_backup *backups;
+    size_t n;
+    uint64_t removed = 0;
+    int code = backup_folder_list(folder, &backups, &n);
+    if (code != 0)
+        return refuse_file("list the backups in", folder, code);
+    enum backup_fate *fates = memory_grow(NULL, n + 1, sizeof *fates);
+    backup_rotation_decide(backups, n, newest, flags->backups_kept, fates);
+    for (size_t i = 0; i < n && code == 0; i++) {
+        if (fates[i] != BACKUP_EXPIRED)
+            continue;
+        code = backup_folder_remove(folder, backups[i].name);
+        if (code == 0)
+            removed++;
+    }
+    if (removed > 0 && !flags->json)
+        printf("deleted %s\n", COUNTED(removed, "old backup"));
+    report_protected(folder, backups, n, fates, BACKUP_OTHER_TIMELINE);
+    report_protected(folder, backups, n, fates, BACKUP_LATER_REVISION);
+    report_protected(folder, backups, n, fates, BACKUP_UNREADABLE);
+    free(fates);
+    free(backups);
+    return code == 0 ? COMMAND_OK : refuse_file("delete an old backup in", folder, code);
+}
+
+int backup_save_lock_folder(const char *folder, int *fd)
+{
+    int code = mkdir(folder, 0700) == 0 ? 0 : errno;
+    if (code != 0 && access(folder, F_OK) != 0)
+        return code;
+    *fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (*fd < 0)
+        return errno;
+    wait_for_lock(*fd, folder);
+    return backup_folder_remove_unfinished(folder);
+}
+
+int backup_save_to_folder(struct session *session, const char *folder)
+{
+    struct stored_backup newest = { .is_readable = true };
+    char file[SUMS_PATH_MAX];
+    int fd = -1, code = backup_save_lock_folder(folder, &fd);
+    if (code == 0)
+        code = backup_folder_new_name(clock_wall_ms(), newest.name);
+    if (code == 0 && snprintf(file, sizeof file, "%s/%s", folder, newest.name) >= (int)sizeof file)
+        code = ENAMETOOLONG;
+    int status = code == 0 ? backup_save_file(session, file, &newest.position)
+                           : refuse_file("use the directory", folder, code);
+    if (status == COMMAND_OK)
+        status = backup_save_rotate(&session->flags, folder, &newest);
+    if (fd >= 0)
+        close(fd);
+    return status;
+}

@@ -1,0 +1,27 @@
+/* backup_save.h - saves one full backup, and deletes the old ones that it replaces.  The functions
+ * print their errors, and return the exit status unless their comment says otherwise. */
+#ifndef CLI_BACKUP_SAVE_H
+#define CLI_BACKUP_SAVE_H
+
+#include "client_flags.h"
+#include "session.h"
+
+#include <holdfast/backup_file.h>
+#include <holdfast/backup_folder.h>
+
+/* Downloads and verifies a backup, and stores its timeline and revision in *position.  If `file` is
+ * "-", the backup goes to standard output. */
+int backup_save_file(struct session *session, const char *file, struct backup_position *position);
+/* Saves a backup in `folder` under a new name, and then applies --keep. */
+int backup_save_to_folder(struct session *session, const char *folder);
+
+/* Creates `folder` if necessary, waits until no other backup uses it, and deletes what interrupted
+ * backups have left there.  The folder stays locked until the caller closes *fd.  Returns 0 or an
+ * errno value, and prints no error. */
+int backup_save_lock_folder(const char *folder, int *fd);
+/* Deletes the backups in the locked `folder` that `newest` replaces, beyond the number in --keep.
+ */
+int backup_save_rotate(const struct client_flags *flags, const char *folder,
+                       const struct stored_backup *newest);
+
+#endif

@@ -1,0 +1,373 @@
+/* backup_chain.c - the files of log entries that continue a full backup.
+ *
+ * The writer flushes each block before it writes the next.  So a crash can damage only the last
+ * block of the open file, and the reader ignores such a block.  Any other damage is a fault. */
+#include <holdfast/backup_chain.h>
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/backup_checksums.h>
+#include <holdfast/blob.h>
+#include <holdfast/descriptors.h>
+#include <holdfast/err.h>
+#include <holdfast/file_user.h>
+#include <holdfast/log_record.h>
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* The indexes are padded with zeros, so that `ls` shows the files in order. */
+#define OPEN_NAME "%012" PRIu64 ".open"
+#define FINISHED_NAME "%012" PRIu64 "-%012" PRIu64 ".entries"
+
+enum { FILE_NAME_MAX = 64 };
+
+struct chain_file {
+    raft_index first;
+    raft_index last; /* The index of a finished file's last entry, or 0 for an open file. */
+    char name[FILE_NAME_MAX];
+};
+
+static struct chain_file file_of(raft_index first, raft_index last)
+{
+    struct chain_file file = { .first = first, .last = last };
+    if (last == 0)
+        snprintf(file.name, sizeof file.name, OPEN_NAME, first);
+    else
+        snprintf(file.name, sizeof file.name, FINISHED_NAME, first, last);
+    return file;
+}
+
+/* ---- listing the files */
+
+/* Returns false if the writer would never use this name. */
+static bool parse_name(const char *name, struct chain_file *out)
+{
+    char *rest;
+    raft_index first = strtoull(name, &rest, 10);
+    *out = file_of(first, *rest == '-' ? strtoull(rest + 1, NULL, 10) : 0);
+    return first > 0 && strcmp(out->name, name) == 0;
+}
+
+/* Sorts by the first entry, and puts a finished file before an open one. */
+static int compare_files(const void *one, const void *other)
+{
+    const struct chain_file *a = one, *b = other;
+    if (a->first != b->first)
+        return a->first < b->first ? -1 : 1;
+    return (a->last < b->last) - (a->last > b->last);
+}
+
+/* Returns 0 or an errno.  The caller frees *out. */
+static int list_files(const char *path, struct chain_file **out, size_t *n)
+{
+    struct dirent **entries;
+    file_user_suspend();
+    int n_entries = scandir(path, &entries, NULL, NULL);
+    file_user_resume();
+    *out = NULL;
+    *n = 0;
+    if (n_entries < 0)
+        return errno;
+    *out = memory_new_array((size_t)n_entries + 1, sizeof **out);
+    for (int i = 0; i < n_entries; i++) {
+        if (parse_name(entries[i]->d_name, *out + *n))
+            *n += 1;
+        free(entries[i]);
+    }
+    free(entries);
+    qsort(*out, *n, sizeof **out, compare_files);
+    return 0;
+}
+
+/* ---- reading */
+
+struct chain_reader {
+    char path[SUMS_PATH_MAX]; /* The folder with the files. */
+    const struct backup_position *backup;
+    chain_block_fn *fn;
+    void *arg;
+    struct chain_extent *extent;
+    bool is_stopped; /* True after a fault, or after `fn` has returned false. */
+};
+
+/* Records a fault of the file `name`.  The message begins with that file's path. */
+__attribute__((format(printf, 3, 4))) static void fail(struct chain_reader *reader,
+                                                       const char *name, const char *format, ...)
+{
+    char what[BACKUP_MESSAGE_MAX / 4];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(what, sizeof what, format, args);
+    va_end(args);
+    snprintf(reader->extent->fault, sizeof reader->extent->fault, "%.*s/%s %s",
+             BACKUP_MESSAGE_MAX / 2, reader->path, name, what);
+    reader->is_stopped = true;
+}
+
+/* Reads a whole file into a new blob.  Returns 0 or an errno.  The file is not mapped, because a
+ * writer that starts after a crash shortens the open file. */
+static int load_file(const char *folder, const char *name, struct blob **out)
+{
+    char path[SUMS_PATH_MAX + FILE_NAME_MAX];
+    struct stat status;
+    snprintf(path, sizeof path, "%s/%s", folder, name);
+    file_user_suspend();
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    file_user_resume();
+    if (fd < 0)
+        return errno;
+    int code = fstat(fd, &status) == 0 ? 0 : errno;
+    if (code == 0 && status.st_size > CHAIN_FILE_BYTES_MAX)
+        code = EFBIG;
+    struct blob *blob = blob_new(code == 0 ? (size_t)status.st_size : 0);
+    for (size_t done = 0; code == 0 && done < blob->size;) {
+        ssize_t got = read(fd, blob->data + done, blob->size - done);
+        if (got < 0)
+            code = errno;
+        else if (got == 0)
+            blob->size = done;
+        else
+            done += (size_t)got;
+    }
+    close(fd);
+    *out = blob;
+    return code;
+}
+
+/* Moves the extent's end behind `block`. */
+static void extend(struct chain_reader *reader, const struct entry_block *block, size_t size)
+{
+    struct chain_extent *extent = reader->extent;
+    struct entry_block rest = *block;
+    struct record entry;
+    if (extent->blocks == 0) {
+        extent->cluster_version = block->cluster_version;
+        extent->begin_ms = max_u64(extent->begin_ms, block->time_ms);
+    }
+    while (entry_block_next(&rest, &entry)) {
+        /* Roles and leases change without a revision.  So the full backup has the state at the time
+         * of its last entry, which can be later than its last revision. */
+        if (entry.index == reader->backup->index)
+            extent->begin_ms = max_u64(extent->begin_ms, entry.time_ms);
+        extent->end_ms = entry.time_ms;
+    }
+    if (entry_block_is_complete(block) && block->applied >= reader->backup->index) {
+        extent->latest = block->latest;
+        extent->end_ms = max_u64(extent->end_ms, block->time_ms);
+    }
+    extent->end_ms = max_u64(extent->end_ms, extent->begin_ms);
+    if (block->latest.revision > extent->newest.revision)
+        extent->newest = block->latest;
+    extent->blocks++;
+    extent->bytes += size;
+    extent->end = block->end;
+}
+
+/* Returns true if an intact block begins anywhere after the first byte of `bytes`. */
+static bool has_later_block(struct slice bytes)
+{
+    const struct slice magic = slice_text(ENTRY_BLOCK_MAGIC);
+    const char *end = (const char *)bytes.data + bytes.size, *at = bytes.data;
+    struct entry_block block;
+    while ((at = memmem(at + 1, (size_t)(end - at - 1), magic.data, magic.size)) != NULL) {
+        struct slice rest = slice_of(at, (size_t)(end - at));
+        if (entry_block_decode(&rest, &block) == OK)
+            return true;
+    }
+    return false;
+}
+
+static void read_blocks(struct chain_reader *reader, const struct chain_file *file,
+                        struct slice bytes)
+{
+    struct chain_extent *extent = reader->extent;
+    struct slice rest = bytes;
+    struct entry_block block;
+    while (rest.size > 0 && !reader->is_stopped) {
+        size_t offset = bytes.size - rest.size;
+        enum err err = entry_block_decode(&rest, &block);
+        if (err == ERR_CORRUPT && file->last == 0 && !has_later_block(rest))
+            break;
+        if (err == ERR_FOREIGN) {
+            fail(reader, file->name, "was written by a later release of Holdfast");
+        } else if (err != OK) {
+            fail(reader, file->name, "is damaged or cut off at byte %zu", offset);
+        } else if (!entry_block_continues(&block, extent->end)) {
+            fail(reader, file->name, "does not continue this backup, at byte %zu", offset);
+        } else {
+            extend(reader, &block, bytes.size - rest.size - offset);
+            reader->is_stopped = reader->fn != NULL && !reader->fn(reader->arg, &block);
+        }
+    }
+    if (!reader->is_stopped && file->last != 0 && extent->end.index != file->last)
+        fail(reader, file->name, "is cut off: it ends with entry %" PRIu64, extent->end.index);
+    extent->open_first = file->last == 0 ? file->first : 0;
+    extent->open_bytes = file->last == 0 ? bytes.size - rest.size : 0;
+    extent->torn_bytes = file->last == 0 ? rest.size : 0;
+}
+
+/* Reads the files that begin at the index `from` or later.  Returns the first index of an open file
+ * that has vanished since the folder was listed, or 0.  The writer has then finished that file. */
+static raft_index read_files(struct chain_reader *reader, const struct chain_file *files, size_t n,
+                             raft_index from)
+{
+    struct log_place *end = &reader->extent->end;
+    for (size_t i = 0; i < n && !reader->is_stopped; i++) {
+        const struct chain_file *file = &files[i];
+        /* A copy of the folder may still have the open file from which a finished one was made. */
+        bool is_outdated = file->last == 0 && i > 0 && files[i - 1].first == file->first;
+        if (file->first < from || is_outdated)
+            continue;
+        /* The chain may begin with entries that the full backup already includes. */
+        if (reader->extent->blocks == 0)
+            end->index = min_u64(end->index, file->first - 1);
+        if (file->first > end->index + 1) {
+            fail(reader, file_of(end->index + 1, file->first - 1).name,
+                 "is missing, or the files between those entries");
+            break;
+        }
+        struct blob *bytes = NULL;
+        int code = load_file(reader->path, file->name, &bytes);
+        if (code == ENOENT && file->last == 0 && file->first != from)
+            return file->first;
+        if (code != 0)
+            fail(reader, file->name, "cannot be read: %s", strerror(code));
+        else
+            read_blocks(reader, file, blob_slice(bytes));
+        blob_unref(bytes);
+    }
+    return 0;
+}
+
+void chain_read(const char *folder, const struct stored_backup *backup, chain_block_fn *fn,
+                void *arg, struct chain_extent *out)
+{
+    const struct backup_position *position = &backup->position;
+    const struct moment latest = { position->revision, position->time_ms };
+    struct chain_reader reader = { .backup = position, .fn = fn, .arg = arg, .extent = out };
+    *out = (struct chain_extent){
+        .end = { position->cluster, position->timeline, position->index, 0 },
+        .begin_ms = latest.time_ms,
+        .end_ms = latest.time_ms,
+        .latest = latest,
+        .newest = latest,
+    };
+    backup_folder_entries_path(folder, backup->name, reader.path);
+    raft_index from = 0;
+    do {
+        struct chain_file *files;
+        size_t n;
+        int code = list_files(reader.path, &files, &n);
+        if (code != 0 && code != ENOENT)
+            fail(&reader, "", "cannot be listed: %s", strerror(code));
+        from = read_files(&reader, files, n, from);
+        free(files);
+    } while (from != 0);
+}
+
+/* ---- writing */
+
+int chain_writer_open(struct chain_writer *writer, const char *folder, const char *name,
+                      const struct chain_extent *extent)
+{
+    char path[SUMS_PATH_MAX];
+    backup_folder_entries_path(folder, name, path);
+    *writer = (struct chain_writer){
+        .folder_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+        .fd = -1,
+        .first = extent->open_first != 0 ? extent->open_first : extent->end.index + 1,
+        .last = extent->end.index,
+        .file_bytes = extent->open_bytes,
+        .bytes = extent->bytes,
+    };
+    return writer->folder_fd >= 0 ? 0 : errno;
+}
+
+static void close_file(struct chain_writer *writer)
+{
+    if (writer->fd >= 0)
+        close(writer->fd);
+    writer->fd = -1;
+}
+
+/* Opens or creates the open file, and removes anything that follows its intact blocks. */
+static int open_file(struct chain_writer *writer)
+{
+    if (writer->fd >= 0)
+        return 0;
+    const int create = writer->file_bytes == 0 ? O_CREAT : 0;
+    writer->fd = openat(writer->folder_fd, file_of(writer->first, 0).name,
+                        O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW | create, 0600);
+    if (writer->fd >= 0 && ftruncate(writer->fd, (off_t)writer->file_bytes) == 0 &&
+        fdatasync(writer->fd) == 0 && fsync(writer->folder_fd) == 0)
+        return 0;
+    int code = errno;
+    close_file(writer);
+    return code;
+}
+
+/* The next open file is created at once.  So an intact chain always ends with an open file, and a
+ * reader can notice that the last files are missing. */
+int chain_writer_finish_file(struct chain_writer *writer)
+{
+    int code = open_file(writer);
+    if (code != 0 || writer->last < writer->first)
+        return code;
+    if (renameat(writer->folder_fd, file_of(writer->first, 0).name, writer->folder_fd,
+                 file_of(writer->first, writer->last).name) != 0)
+        return errno;
+    close_file(writer);
+    writer->first = writer->last + 1;
+    writer->file_bytes = 0;
+    return open_file(writer);
+}
+
+/* Returns 0 if the open file still has a name.  Writes to a deleted file would succeed, but would
+ * save nothing. */
+static int check_linked(int fd)
+{
+    struct stat status;
+    if (fstat(fd, &status) != 0)
+        return errno;
+    return status.st_nlink > 0 ? 0 : ENOENT;
+}
+
+int chain_writer_append(struct chain_writer *writer, struct slice bytes, raft_index last,
+                        uint64_t now_ms)
+{
+    bool is_due = writer->file_bytes >= CHAIN_FILE_BYTES || now_ms >= writer->finish_ms;
+    int code = is_due ? chain_writer_finish_file(writer) : open_file(writer);
+    if (code != 0)
+        return code;
+    bool is_written = descriptors_write_all(writer->fd, bytes.data, bytes.size) == bytes.size &&
+                      fdatasync(writer->fd) == 0;
+    code = is_written ? check_linked(writer->fd) : errno;
+    if (code != 0) {
+        /* After a failed flush, the kernel may have dropped the block.  So the next attempt must
+         * not only flush again: it reopens the file, cuts the block off, and writes it anew. */
+        close_file(writer);
+        return code;
+    }
+    if (writer->last < writer->first)
+        writer->finish_ms = now_ms + CHAIN_FILE_MS;
+    writer->last = last;
+    writer->file_bytes += bytes.size;
+    writer->bytes += bytes.size;
+    return 0;
+}
+
+void chain_writer_close(struct chain_writer *writer)
+{
+    close_file(writer);
+    if (writer->folder_fd >= 0)
+        close(writer->folder_fd);
+    writer->folder_fd = -1;
+}

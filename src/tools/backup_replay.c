@@ -1,0 +1,293 @@
+/* backup_replay.c - applies a chain's log entries to a copy of its full backup.
+ *
+ * The state machine is deterministic, so the copy goes through exactly the states that the cluster
+ * had.  Most blocks carry the digest that the cluster's state had after their last entry, and the
+ * replay compares its own digest with each of those. */
+#include "state_flush.h"
+
+#include <holdfast/backup_chain.h>
+#include <holdfast/backup_checksums.h>
+#include <holdfast/backup_file.h>
+#include <holdfast/backup_source.h>
+#include <holdfast/command_result.h>
+#include <holdfast/data_directory.h>
+#include <holdfast/entry_block.h>
+#include <holdfast/err.h>
+#include <holdfast/log_record.h>
+#include <holdfast/progress.h>
+#include <holdfast/raft.h>
+#include <holdfast/snapshot_file.h>
+#include <holdfast/state_store.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_compaction.h>
+#include <holdfast/storage.h>
+#include <holdfast/when.h>
+
+#include <errno.h>
+#include <fcntl.h>
+#include <ftw.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* The replay deletes compacted history once this much has collected, so that the copy does not need
+ * much more disk space than the cluster's nodes did. */
+enum { SWEEP_BYTES = 32 * 1024 * 1024 };
+
+struct replay {
+    struct backup_source *source;
+    struct state_store *state;
+    struct statemachine *sm;
+    enum err err;
+    bool has_arrived; /* True once the state is that of the wanted moment. */
+    /* The last moment at which the digests matched, and whether they have differed since.  Only the
+     * last comparison counts: a wrong replay stays wrong, whereas a wrong digest that one damaged
+     * node has sent is followed by correct ones from other nodes. */
+    struct moment confirmed;
+    bool differs;
+};
+
+__attribute__((format(printf, 3, 4))) static enum err fail(struct backup_source *source,
+                                                           enum err err, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    vsnprintf(source->file.message, sizeof source->file.message, format, args);
+    va_end(args);
+    return err;
+}
+
+/* ---- Replaying */
+
+static enum err sweep_if_due(struct replay *replay)
+{
+    struct statemachine *sm = replay->sm;
+    enum err err = OK;
+    if (!statemachine_is_sweeping(sm) && statemachine_unswept_bytes(sm) >= SWEEP_BYTES)
+        statemachine_begin_sweep(sm, statemachine_compacted(sm));
+    while (err == OK && statemachine_is_sweeping(sm)) {
+        err = statemachine_sweep(sm, &(uint64_t){ WORK_SLICE });
+        if (err == OK)
+            err = state_flush_if_due(sm, replay->state);
+    }
+    return err;
+}
+
+static enum err apply(struct replay *replay, const struct record *entry)
+{
+    enum err err = OK;
+    for (bool done = false; err == OK && !done;) {
+        struct command_result result;
+        err = statemachine_apply_part(replay->sm, entry, &(uint64_t){ WORK_SLICE }, &result, &done);
+        if (err == OK)
+            err = state_flush_if_due(replay->sm, replay->state);
+    }
+    return err;
+}
+
+/* Returns true if `entry` comes after the wanted moment. */
+static bool is_too_late(const struct replay *replay, const struct record *entry)
+{
+    const struct when when = replay->source->when;
+    if (when.kind == WHEN_REVISION)
+        return statemachine_applied_revision(replay->sm) >= when.value;
+    return when.kind == WHEN_TIME && entry->time_ms > when.value;
+}
+
+static bool replay_block(void *arg, const struct entry_block *block)
+{
+    struct replay *replay = arg;
+    struct statemachine *sm = replay->sm;
+    struct entry_block rest = *block;
+    struct record entry;
+    const raft_index base = replay->source->file.info.index;
+    while (replay->err == OK && entry_block_next(&rest, &entry)) {
+        if (entry.index <= base)
+            continue;
+        replay->has_arrived = is_too_late(replay, &entry);
+        if (replay->has_arrived)
+            return false;
+        replay->err = apply(replay, &entry);
+    }
+    if (replay->err != OK || block->end.index < base)
+        return replay->err == OK;
+    if (entry_block_is_complete(block) && block->digest != 0) {
+        replay->differs = block->digest != statemachine_digest(sm);
+        if (!replay->differs)
+            replay->confirmed = block->latest;
+    }
+    statemachine_set_protections(sm, block->protections);
+    progress_line_show("replaying", block->end.index - base, replay->source->end - base, "entry");
+    replay->err = sweep_if_due(replay);
+    return replay->err == OK;
+}
+
+/* Returns an error unless the replay has reached the wanted moment with the right state. */
+static enum err check_result(const struct replay *replay, const struct chain_extent *extent)
+{
+    struct backup_source *source = replay->source;
+    const struct moment reached = statemachine_applied_moment(replay->sm);
+    const raft_index applied = statemachine_applied(replay->sm);
+    const char *fault = backup_file_check_index(applied, statemachine_applied_term(replay->sm));
+    if (replay->err == ERR_FOREIGN)
+        return fail(source, ERR_FOREIGN,
+                    "entry %" PRIu64 " of %s needs another release of Holdfast; use the release "
+                    "that the cluster ran, or restore the moment before with --at=%" PRIu64,
+                    applied + 1, source->path, reached.revision);
+    if (replay->err != OK)
+        return replay->err;
+    if (replay->differs)
+        return fail(source, ERR_CORRUPT,
+                    "the entries of %s do not lead to the state that the cluster had; the last "
+                    "moment that can be restored is revision %s, with --at=%" PRIu64,
+                    source->path, MOMENT_TEXT(replay->confirmed), replay->confirmed.revision);
+    if (!replay->has_arrived && extent->end.index < source->end)
+        return fail(source, ERR_IO, "the entries of %s changed while they were read; try again",
+                    source->path);
+    if (fault != NULL)
+        return fail(source, ERR_CORRUPT, "%s %s; use another backup", source->path, fault);
+    if (source->when.kind == WHEN_REVISION && reached.revision != source->when.value)
+        return fail(source, ERR_BAD_REQUEST,
+                    "the cluster has skipped revision %" PRIu64 "; the next one is --at=%" PRIu64,
+                    source->when.value, reached.revision);
+    return OK;
+}
+
+enum err backup_source_replay(struct backup_source *source, struct state_store *state,
+                              struct statemachine **out)
+{
+    struct replay replay = { source, state, .confirmed = source->file.latest };
+    struct chain_extent extent;
+    enum err err = statemachine_new(state, out);
+    if (err != OK)
+        return err;
+    replay.sm = *out;
+    chain_read(source->folder, &source->chain, replay_block, &replay, &extent);
+    progress_line_clear();
+    source->revision = statemachine_applied_revision(replay.sm);
+    if (source->revision > source->newest.revision)
+        source->newest = statemachine_applied_moment(replay.sm);
+    err = check_result(&replay, &extent);
+    return err == OK ? state_flush_all(replay.sm, state) : err;
+}
+
+/* ---- Replaying in a temporary directory */
+
+struct scratch {
+    char path[SUMS_PATH_MAX];
+    /* A child process removes the directory when the pipe `cleaner_fd` is closed.  The kernel
+     * closes the pipe however this process ends, so not even SIGKILL leaves a copy of the data
+     * behind. */
+    pid_t cleaner;
+    int cleaner_fd;
+};
+
+static int remove_one(const char *path, const struct stat *status, int type, struct FTW *walk)
+{
+    (void)status, (void)type, (void)walk;
+    remove(path);
+    return 0;
+}
+
+static void remove_tree(const char *path)
+{
+    enum { DESCRIPTORS = 4 };
+    nftw(path, remove_one, DESCRIPTORS, FTW_DEPTH | FTW_PHYS);
+}
+
+/* Signals stay blocked, because Ctrl-C reaches the child too. */
+static _Noreturn void run_cleaner(const char *path, const int pipe_fds[2])
+{
+    char byte;
+    sigset_t all;
+    sigfillset(&all);
+    sigprocmask(SIG_BLOCK, &all, NULL);
+    close(pipe_fds[1]);
+    if (read(pipe_fds[0], &byte, 1) == 0)
+        remove_tree(path);
+    _exit(0);
+}
+
+/* Returns 0 or an errno. */
+static int scratch_create(struct scratch *scratch, const char *parent)
+{
+    int pipe_fds[2];
+    snprintf(scratch->path, sizeof scratch->path, "%s/holdfast-replay-XXXXXX", parent);
+    if (pipe2(pipe_fds, O_CLOEXEC) != 0)
+        return errno;
+    bool exists = mkdtemp(scratch->path) != NULL;
+    scratch->cleaner = exists ? fork() : -1;
+    if (scratch->cleaner == 0)
+        run_cleaner(scratch->path, pipe_fds);
+    int code = scratch->cleaner < 0 ? errno : 0;
+    close(pipe_fds[0]);
+    scratch->cleaner_fd = pipe_fds[1];
+    if (code != 0)
+        close(pipe_fds[1]);
+    if (code != 0 && exists)
+        rmdir(scratch->path);
+    return code;
+}
+
+static void scratch_remove(const struct scratch *scratch)
+{
+    close(scratch->cleaner_fd);
+    waitpid(scratch->cleaner, NULL, 0);
+}
+
+struct visit {
+    struct backup_source *source;
+    backup_read_fn *fn;
+    void *arg;
+    struct statemachine *sm;
+};
+
+static enum err replay_and_read(void *arg, struct state_store *state)
+{
+    struct visit *visit = arg;
+    enum err err = backup_source_replay(visit->source, state, &visit->sm);
+    return err == OK ? visit->fn(visit->arg, visit->sm, visit->source->revision) : err;
+}
+
+static enum err read_replayed(struct backup_source *source, backup_read_fn *fn, void *arg)
+{
+    struct visit visit = { source, fn, arg, NULL };
+    struct scratch scratch = { 0 };
+    char message[STORAGE_MESSAGE_MAX];
+    const char *parent = getenv("TMPDIR");
+    /* /tmp is often kept in memory, and may be too small for a copy of the data. */
+    if (parent == NULL || parent[0] == '\0')
+        parent = "/var/tmp";
+    int code = scratch_create(&scratch, parent);
+    if (code != 0)
+        return fail(source, ERR_IO,
+                    "cannot create a directory in %s: %s; set TMPDIR to a directory with space for "
+                    "a copy of the data",
+                    parent, strerror(code));
+    enum err err = data_directory_scratch_copy(scratch.path, &source->file.file, replay_and_read,
+                                               &visit, message);
+    statemachine_free(visit.sm);
+    scratch_remove(&scratch);
+    if (err != OK && source->file.message[0] == '\0')
+        return fail(source, err, "%s; TMPDIR must have space for a copy of the data", message);
+    return err;
+}
+
+enum err backup_source_read(struct backup_source *source, backup_read_fn *fn, void *arg)
+{
+    if (source->replays)
+        return read_replayed(source, fn, arg);
+    enum err err = fn(arg, source->file.sm, source->revision);
+    if (err != OK)
+        return fail(source, ERR_IO, "cannot read %s: %s", source->file.path, err_text(err));
+    if (snapshot_file_has_changed(&source->file.file))
+        return fail(source, ERR_IO,
+                    "%s changed while it was read; discard the output and try again",
+                    source->file.path);
+    return OK;
+}

@@ -1,0 +1,269 @@
+/* backup_source.c - chooses the backup in a folder from which a moment is restored.
+ *
+ * The search goes from the newest chain to the oldest, and stops at the first intact chain that
+ * begins before the moment.  If that chain ends too early, the history of the next full backup is
+ * the last resort.  A moment is never silently replaced by an earlier one: if a file is missing or
+ * damaged, the error names the file and the last moment that can be restored. */
+#include <holdfast/backup_source.h>
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/backup_chain.h>
+#include <holdfast/clock.h>
+#include <holdfast/slice.h>
+#include <holdfast/text.h>
+#include <holdfast/values.h>
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+struct search {
+    struct backup_source *source;
+    const char *at;
+    struct stored_backup *backups; /* The folder's `n` backups, the newest first. */
+    size_t n;
+    uint64_t timeline; /* The timeline of the newest readable backup. */
+    /* The oldest backup that begins after the moment, or NULL. */
+    const struct stored_backup *later;
+    /* Where the newest chain that begins before the moment ends, if `last.revision` is not 0. */
+    struct moment last;
+    uint64_t last_timeline, last_ms; /* That chain's timeline, and the time at which it ends. */
+    /* The first fault that was met on the way to the moment, and its error.  Empty if none was. */
+    char fault[BACKUP_MESSAGE_MAX];
+    enum err err;
+};
+
+int backup_source_list(const char *folder, struct stored_backup **out, size_t *n)
+{
+    int code = backup_folder_list(folder, out, n);
+    struct stored_backup *all = *out;
+    for (size_t i = 1; i < *n; i++) {
+        const struct stored_backup moved = all[i];
+        size_t at = i;
+        for (; at > 0 && moved.is_readable && all[at - 1].is_readable &&
+               moved.position.timeline == all[at - 1].position.timeline &&
+               moved.position.revision > all[at - 1].position.revision;
+             at--)
+            all[at] = all[at - 1];
+        all[at] = moved;
+    }
+    return code;
+}
+
+static void note_fault(struct search *search, enum err err, const char *message)
+{
+    if (search->err != OK)
+        return;
+    search->err = err;
+    snprintf(search->fault, sizeof search->fault, "%s", message);
+}
+
+/* Verifies the full backup of a chain, and returns true if it is intact. */
+static bool open_backup(struct search *search, const struct stored_backup *backup)
+{
+    struct backup_source *source = search->source;
+    backup_file_close(&source->file);
+    source->chain = *backup;
+    snprintf(source->path, sizeof source->path, "%s/%s", source->folder, backup->name);
+    enum err err = backup_file_open(source->path, &source->file);
+    if (err != OK)
+        note_fault(search, err, source->file.message);
+    return err == OK;
+}
+
+static bool is_before(struct when when, uint64_t revision, uint64_t time_ms)
+{
+    return (when.kind == WHEN_REVISION && when.value < revision) ||
+           (when.kind == WHEN_TIME && when.value < time_ms);
+}
+
+/* Returns true if a chain that begins before the moment also reaches it.  The intact end of the
+ * folder stands for all later times, because nothing later is known. */
+static bool reaches(struct when when, const struct chain_extent *extent, bool is_intact_end)
+{
+    if (when.kind == WHEN_REVISION)
+        return when.value <= extent->latest.revision;
+    return is_intact_end || (when.kind == WHEN_TIME && when.value <= extent->end_ms);
+}
+
+enum verdict { CHAIN_CHOSEN, CHAIN_ENDS_EARLIER, CHAIN_SKIPPED };
+
+static enum verdict try_chain(struct search *search, const struct stored_backup *backup)
+{
+    struct backup_source *source = search->source;
+    const struct backup_position *position = &backup->position;
+    const struct when when = source->when;
+    struct chain_extent extent = { 0 };
+    if (!backup->is_readable) {
+        open_backup(search, backup); /* This call finds out what is wrong with the file. */
+        return CHAIN_SKIPPED;
+    }
+    /* The revision numbers of another timeline mean other states. */
+    if (when.kind == WHEN_REVISION && position->timeline != search->timeline)
+        return CHAIN_SKIPPED;
+    bool begins_later = is_before(when, position->revision, position->time_ms);
+    /* The newest chain is read in any case, because it has the folder's highest revision. */
+    if (!begins_later || source->newest.revision == 0)
+        chain_read(source->folder, backup, NULL, NULL, &extent);
+    if (extent.newest.revision > source->newest.revision)
+        source->newest = extent.newest;
+    if (begins_later || is_before(when, 0, extent.begin_ms)) {
+        search->later = backup;
+        return CHAIN_SKIPPED;
+    }
+    bool is_intact_end = backup == search->backups && extent.fault[0] == '\0';
+    if (!reaches(when, &extent, is_intact_end)) {
+        if (extent.fault[0] != '\0')
+            note_fault(search, ERR_CORRUPT, extent.fault);
+        search->last = extent.latest;
+        search->last_timeline = position->timeline;
+        search->last_ms = extent.end_ms;
+        return CHAIN_ENDS_EARLIER;
+    }
+    if (!open_backup(search, backup))
+        return CHAIN_SKIPPED;
+    source->revision = position->revision;
+    source->end = extent.end.index;
+    source->replays = extent.end.index > position->index;
+    if (when.kind == WHEN_TIME && when.value > extent.end_ms)
+        fprintf(stderr, "holdfast: %s ends at %s; it lacks any changes between that and --at=%s\n",
+                source->folder, TIME_TEXT(extent.end_ms), search->at);
+    bool is_at_end =
+        when.kind == WHEN_NOW || (when.kind == WHEN_TIME && when.value > extent.end_ms);
+    if (is_at_end && extent.blocks > 0 && extent.open_first == 0)
+        fprintf(stderr,
+                "holdfast: the entries of %s end without their .open file, so changes after %s "
+                "may be missing\n",
+                source->path, TIME_TEXT(extent.end_ms));
+    return CHAIN_CHOSEN;
+}
+
+/* Looks for the moment in the history of the first backup that was made after it. */
+static bool try_history(struct search *search)
+{
+    struct backup_source *source = search->source;
+    const struct stored_backup *later = search->later;
+    /* A cluster that has started empty would claim that the store was empty at all earlier times.
+     */
+    if (later == NULL ||
+        (search->last.revision != 0 && search->last_timeline != later->position.timeline))
+        return false;
+    if (!open_backup(search, later) ||
+        backup_file_revision(&source->file, search->at, &source->revision) != OK)
+        return false;
+    if (search->err != OK)
+        fprintf(stderr, "holdfast: %s\n", search->fault);
+    fprintf(stderr,
+            "holdfast: no log entries cover --at=%s, so the keys come from the history in %s; "
+            "leases, roles and tokens are those of that later backup\n",
+            search->at, source->path);
+    return true;
+}
+
+static enum err refuse(struct search *search)
+{
+    struct backup_source *source = search->source;
+    char *message = source->file.message, part[BACKUP_MESSAGE_MAX];
+    const size_t size = sizeof source->file.message;
+    if (search->err != OK)
+        snprintf(message, size, "%s", search->fault);
+    else
+        snprintf(message, size, "%s does not cover --at=%s", source->folder,
+                 search->at != NULL ? search->at : "now");
+    if (search->last.revision != 0) {
+        char revision[TEXT_NUMBER_MAX];
+        /* A revision in --at refers to the newest timeline, so another timeline needs a time. */
+        const char *at = search->last_timeline == search->timeline
+                             ? text_number(search->last.revision, revision).data
+                             : TIME_TEXT(search->last_ms);
+        snprintf(part, sizeof part,
+                 "the last moment that can be restored is revision %s, with --at=%s",
+                 MOMENT_TEXT(search->last), at);
+        text_append(message, size, "; ", part);
+    }
+    snprintf(part, sizeof part, "see what is covered: holdfast doctor --backup=%s", source->folder);
+    text_append(message, size, "; ", part);
+    return search->err != OK ? search->err : ERR_BAD_REQUEST;
+}
+
+/* A cluster that has lost all its disks may have started again empty, and have been backed up like
+ * that.  The newest moment is then probably not the one that the operator wants. */
+static void warn_of_other_timeline(const struct search *search)
+{
+    for (size_t i = 0; i < search->n; i++) {
+        const struct stored_backup *backup = &search->backups[i];
+        struct chain_extent extent;
+        if (!backup->is_readable || backup->position.timeline == search->timeline)
+            continue;
+        chain_read(search->source->folder, backup, NULL, NULL, &extent);
+        fprintf(stderr,
+                "holdfast: %s also has data from which the newest backup does not descend; the "
+                "cluster may have started empty after losing that data. To use that data instead, "
+                "give --at=%s\n",
+                search->source->folder, TIME_TEXT(extent.end_ms));
+        return;
+    }
+}
+
+static enum err choose(struct search *search)
+{
+    enum verdict verdict = CHAIN_SKIPPED;
+    for (size_t i = search->n; i-- > 0;)
+        if (search->backups[i].is_readable)
+            search->timeline = search->backups[i].position.timeline;
+    if (search->source->when.kind != WHEN_TIME)
+        warn_of_other_timeline(search);
+    for (size_t i = 0; i < search->n && verdict == CHAIN_SKIPPED; i++)
+        verdict = try_chain(search, &search->backups[i]);
+    return verdict == CHAIN_CHOSEN || try_history(search) ? OK : refuse(search);
+}
+
+static enum err open_folder(struct backup_source *source, const char *at)
+{
+    struct search search = { .source = source, .at = at };
+    char *message = source->file.message;
+    enum err err = ERR_IO;
+    int code = backup_source_list(source->folder, &search.backups, &search.n);
+    if (code != 0)
+        snprintf(message, BACKUP_MESSAGE_MAX, "cannot read %s: %s", source->folder, strerror(code));
+    else if (search.n == 0)
+        snprintf(message, BACKUP_MESSAGE_MAX,
+                 "%s is a directory without backups; give the path of a backup, or of a directory "
+                 "that holdfast backup has written with --keep or --follow",
+                 source->folder);
+    else
+        err = choose(&search);
+    free(search.backups);
+    return err;
+}
+
+static enum err open_file(struct backup_source *source, const char *path, const char *at)
+{
+    enum err err = backup_file_open(path, &source->file);
+    source->newest = source->file.latest;
+    return err == OK ? backup_file_revision(&source->file, at, &source->revision) : err;
+}
+
+enum err backup_source_open(const char *path, const char *at, struct backup_source *out)
+{
+    char why[WHY_MAX];
+    struct stat status;
+    memset(out, 0, sizeof *out);
+    if (at != NULL && !when_parse(slice_text(at), &out->when, why)) {
+        snprintf(out->file.message, sizeof out->file.message, "--at: %s", why);
+        return ERR_BAD_REQUEST;
+    }
+    if (out->when.kind == WHEN_AGE)
+        out->when = (struct when){ WHEN_TIME, excess(clock_wall_ms(), out->when.value) };
+    if (stat(path, &status) != 0 || !S_ISDIR(status.st_mode))
+        return open_file(out, path, at);
+    out->folder = path;
+    return open_folder(out, at);
+}
+
+void backup_source_close(struct backup_source *source)
+{
+    backup_file_close(&source->file);
+}

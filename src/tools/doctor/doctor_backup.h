@@ -1,0 +1,11 @@
+/* doctor_backup.h - `holdfast doctor --backup` verifies a backup file or a folder of backups, and
+ * prints which moments can be restored. */
+#ifndef TOOLS_DOCTOR_DOCTOR_BACKUP_H
+#define TOOLS_DOCTOR_DOCTOR_BACKUP_H
+
+#include "doctor_report.h"
+
+/* Prints the findings, and returns the exit status. */
+int doctor_backup(struct report *report, const char *path);
+
+#endif
