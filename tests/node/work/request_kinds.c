@@ -192,6 +192,13 @@ static void appends(struct draw *draw, struct request *request)
     request_repeat(request, append, DRAW(draw, "steps", 1, BATCH_OPS_ORDINARY));
 }
 
+/* Each append searches backward for the last key of the dataset, and pads its own key to follow. */
+static void appends_after_other_keys(struct draw *draw, struct request *request)
+{
+    const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = ALL_KEYS };
+    request_repeat(request, append, DRAW(draw, "steps", 1, RANGES));
+}
+
 static void pops(struct draw *draw, struct request *request)
 {
     const struct kv_op pop = { KV_POP, SCOPE_PREFIX, .key = ALL_KEYS };
@@ -565,6 +572,7 @@ const struct request_kind REQUEST_KINDS[] = {
       .changes_dataset = true },
     { "deletes of keys", .build = deletes_of_keys, .changes_dataset = true },
     { "deletes of ranges", .build = deletes_of_ranges, .changes_dataset = true },
+    { "appends after other keys", .build = appends_after_other_keys, .changes_dataset = true },
     { "pops", .build = pops, .changes_dataset = true },
     { "revocation", .build = revocation, .changes_dataset = true, .may_fail = ERR_NO_LEASE },
     { "expiry", .build = barrier, .prepare = put_short_lived_keys, .is_finished = has_expired_all,
