@@ -280,8 +280,9 @@ struct holdfast_kv {
     /* How often the key was written since its creation.  A new key has version 1. */
     uint64_t version;
     bool expires; /* True if the key has a time to live, or is bound to a lease. */
-    /* The time until the key expires, or 0 if that is not known.  Only a holdfast_get that is not a
-     * stale read reports it. */
+    /* The time until the key expires, or 0 if that is not known.  A holdfast_get reports it, unless
+     * it is a stale read.  So does a set, add, touch or get in a batch, unless the key has a shared
+     * lease. */
     uint64_t left_ms;
     /* The full time to live of the key or of its lease, or 0 if the key does not expire.  Only
      * holdfast_get and holdfast_list report it. */
@@ -294,6 +295,7 @@ struct holdfast_kv {
 /* One put or delete of a key, as holdfast_history returns it. */
 struct holdfast_past_change {
     bool deleted;
+    bool expired; /* True if the key was deleted because its time to live or its lease ran out. */
     struct holdfast_kv kv; /* For a delete, only `kv.key` and `kv.revision` are set. */
     /* When the change was made, as in "2026-12-25T09:30:00.123Z".  It is "" for a change that was
      * made in etcd and imported from there. */
@@ -458,6 +460,10 @@ struct holdfast_result {
      * subdirectories in a directory listing.  They are sorted like `kvs`. */
     const struct holdfast_bytes *prefixes;
     size_t n_prefixes;
+
+    /* If an add was out of range, the time until its key expires.  It is 0 if the key has no time
+     * to live of its own. */
+    uint64_t left_ms;
 };
 
 /* Frees the result and everything that it points to.  Does nothing if `result` is NULL. */
@@ -474,9 +480,9 @@ struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes 
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
                                      struct holdfast_bytes value, const struct holdfast_call *call);
 
-/* Makes the key expire `ttl_ms` from now, without changing its value or revision.  Fails with
- * HOLDFAST_NOT_FOUND if there is no such key.  Fails with HOLDFAST_BAD_REQUEST if the key does not
- * expire, or is bound to a lease. */
+/* Makes the key expire `ttl_ms` from now, without changing its value.  The revision changes only if
+ * the key did not expire before.  Fails with HOLDFAST_NOT_FOUND if there is no such key, and with
+ * HOLDFAST_BAD_REQUEST if the key is bound to a lease. */
 struct holdfast_result *holdfast_touch(struct holdfast *db, struct holdfast_bytes key,
                                        uint64_t ttl_ms, const struct holdfast_call *call);
 
@@ -787,6 +793,7 @@ uint64_t holdfast_lease_left_ms(struct holdfast_lease *lease);
 
 struct holdfast_event {
     bool deleted; /* True if the key was deleted, and false if it was created or replaced. */
+    bool expired; /* True if the key was deleted because its time to live or its lease ran out. */
     struct holdfast_kv kv; /* For a delete, only `kv.key` and `kv.revision` are set. */
     /* True if `previous` has the value from before this event.  It is false if the watch did not
      * ask for previous values, the key is new, or the node no longer has the old value. */

@@ -47,7 +47,8 @@ enum command_type {
     /* Records that a lease is being kept alive in this term.  Keepalives themselves are not logged.
      * Without this record, a later leader would assume that the lease got no keepalives in this
      * term, and would end it too early.  So the leader logs this command before it answers the
-     * lease's first keepalive of the term. */
+     * lease's first keepalive of the term.  For a key's own lease, every keepalive is logged with
+     * this command, which then restarts the time to live. */
     COMMAND_RENEW_LEASE = 14,
     COMMAND_UNUSED = 15,          /* No command has this number. */
     COMMAND_BACKUP_VERIFIED = 16, /* Records the time at which a client has verified a backup. */
@@ -59,9 +60,9 @@ enum command_type {
      * charge limit protects the disks: each write is "charged" the most disk space that it may
      * need, and the running total of those charges must stay within the limit. */
     COMMAND_LIMITS = 19,
-    /* Advances the lease clock, which counts the total time during which the cluster has had a
-     * leader.  A new leader uses that clock to work out how much time each lease has left. */
-    COMMAND_LEASE_TIME = 20,
+    /* Deletes the first keys whose own time to live has run out by this entry's lease clock.  If
+     * there are none, the entry only records that time has passed. */
+    COMMAND_EXPIRE = 20,
     COMMAND_TYPES,
     /* Upgrade tests use this type to simulate a command from a future release.  Only test builds
      * support it, and they treat it like COMMAND_PROGRAM. */
@@ -80,6 +81,7 @@ struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_backup_verified(void);
 struct blob *command_encode_announce(const struct member_info *member);
 struct blob *command_encode_time(void);
+struct blob *command_encode_expire(void);
 /* Encodes a COMMAND_JUMP, which raises the store's revision to at least `min_revision`.
  * `min_revision` must be from 0 to JUMP_REVISION_MAX. */
 struct blob *command_encode_jump(uint64_t min_revision);
@@ -106,11 +108,6 @@ struct command {
     struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
     uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
     uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */
-    /* The arguments of a COMMAND_LEASE_TIME.  That command adds `elapsed_ms` to the lease clock,
-     * which counts the time during which the cluster has had a leader.  It also starts the
-     * countdown of the new leases that were granted up to the log index `granted_up_to`. */
-    raft_index granted_up_to;
-    uint64_t elapsed_ms;
     /* The two limits that a COMMAND_LIMITS sets, in bytes.  `charge_limit` caps the running total
      * of the disk space that writes may need.  `quota` caps the size of the current keys and
      * values. */

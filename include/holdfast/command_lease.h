@@ -16,12 +16,12 @@ struct lease_info {
      * share of the limit on leases.  The state machine sets this field when it applies the
      * grant. */
     uint64_t owner;
-    /* True if the lease was created implicitly, for one key with a time to live.  Such a lease is
-     * deleted with its key. */
+    /* True if the lease is removed with its last key, and accepts no further keys.  That is so for
+     * the lease that a put with a time to live creates for its key (an *own lease*), and for the
+     * placeholder of a lease whose time to live is unknown. */
     bool single;
-    /* The log index of the entry that granted the lease or last reset its time to live with
-     * KV_TOUCH, or 0 if unknown.  If a lease id is granted twice, this index tells the two leases
-     * apart. */
+    /* The log index of the entry that granted the lease, or 0 if unknown.  If a lease id is granted
+     * twice, this index tells the two leases apart. */
     raft_index granted;
 };
 
@@ -29,8 +29,8 @@ struct blob *command_encode_lease(const struct lease_info *lease);
 /* Encodes a command that ends the lease and deletes its keys. */
 struct blob *command_encode_end_lease(uint64_t id);
 /* Encodes a command that ends an expired lease.  The command takes effect only if the stored lease
- * still has the same `granted` (the log index of its latest grant or restart) as `lease`.  So a
- * late expiry cannot end a lease that was granted again or restarted in the meantime. */
+ * still has the same `granted` (the log index of its grant) as `lease`.  So a late expiry cannot
+ * end a lease that was granted again in the meantime. */
 struct blob *command_encode_expiry(const struct lease_info *lease);
 /* Encodes a command that ends the lease, but fails with ERR_CONDITION_FAILED if a key is attached
  * to it. */
@@ -39,12 +39,5 @@ struct blob *command_encode_end_unused_lease(uint64_t id);
  * the lease. */
 struct blob *command_encode_keep_lease(uint64_t id, bool readonly);
 struct blob *command_encode_renew_lease(uint64_t id);
-/* Encodes a command that advances the lease clock by `elapsed_ms` (1 to LEASE_TTL_MAX_MS).  The
- * lease clock is the total time for which the cluster has had a leader.
- *
- * A new lease does not start to count down on that clock until one of these commands starts it.
- * This command starts the leases that were granted up to the log index `granted_up_to`, which must
- * not be 0. */
-struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted_up_to);
 
 #endif

@@ -43,7 +43,7 @@ enum kv_op_type {
      * creating a key with a lease: `to`, followed by the item's whole key. */
     KV_POP = 10,
     /* Restarts a key's expiry, so that the key expires after `ttl_ms`.  This creates no new
-     * revision. */
+     * revision, unless the key has no lease: it then gets the own lease `lease`, by a put. */
     KV_TOUCH = 11,
 };
 /* KV_APPEND builds a new key by adding a suffix such as "00000000000000000064-00002" to a prefix.
@@ -129,13 +129,14 @@ struct kv_op {
     uint64_t revision;
 
     /* The id of the lease to attach the key to, or 0 for none.  KV_ADD uses the lease only if it
-     * creates the key.  A KV_POP with `to` set requires a lease.  That pop creates a key that marks
-     * the item as taken, and attaches this key to the lease. */
+     * creates the key, or if it has a `ttl_ms` and the key has no lease.  A KV_POP with `to` set
+     * requires a lease.  That pop creates a key that marks the item as taken, and attaches this key
+     * to the lease. */
     uint64_t lease;
     /* If `ttl_ms` is not 0, the operation creates a lease for this key alone, with the id `lease`
      * and this time to live.  If `ttl_ms` is 0, `lease` must be 0 or the id of an existing lease.
-     * KV_TOUCH is an exception: it takes the key's new time to live from `ttl_ms`, and does not use
-     * `lease`. */
+     * A KV_TOUCH creates the lease only if the key has none.  Otherwise `ttl_ms` is the new time to
+     * live of the key's own lease. */
     uint64_t ttl_ms;
     /* If set, the key keeps its current value or its current lease.  `keep_value` requires
      * CONDITION_EXISTS. */

@@ -54,17 +54,20 @@ struct kv_result {
     uint64_t put, deleted, skipped;
     /* The number of bytes that the operation has copied from stored data, as opposed to bytes that
      * came with the request.  For a KV_REVERT, this is the size of the keys and values that it has
-     * put, plus KEY_OVERHEAD for each key.  For a KV_SET with `keep_value`, it is the size of the
-     * value. */
+     * put, plus KEY_OVERHEAD for each key.  For a KV_SET with `keep_value`, and for a KV_TOUCH
+     * that puts its key, it is the size of the value. */
     uint64_t copied_bytes;
 
     /* After a step of an import from etcd, the importer can verify the data with these two fields.
      * `digest` is the sum of the hashes (import_digest) of all keys in the cluster.
      * `n_keys_and_leases` is the number of keys plus the number of leases. */
     uint64_t digest, n_keys_and_leases;
-    /* For a KV_TOUCH, the id of the key's lease, whose time to live the state machine must restart.
-     * This field is left out when the result is encoded. */
-    uint64_t touched_lease;
+    /* After a KV_SET, KV_ADD, KV_TOUCH or KV_GET of one key with its own time to live, this is the
+     * time until the key expires, and at least 1.  Otherwise it is 0. */
+    uint64_t left_ms;
+    /* The id of the own lease that `left_ms` describes.  This field is left out when the result is
+     * encoded. */
+    uint64_t own_lease;
     /* If a KV_GET has set `deferred`, it returns no items.  The requester must then read the keys
      * itself, at this point in the history (a revision and a change within it). */
     struct kv_position view;
@@ -115,10 +118,13 @@ struct command_result {
     /* With ERR_CONDITION_FAILED, the current revision of the key whose condition failed, or 0 if
      * the key is absent. */
     uint64_t failed_revision;
+    /* If a KV_ADD has failed with ERR_OUT_OF_RANGE, the time until its key expires.  It is 0 if the
+     * key has no time to live of its own. */
+    uint64_t failed_left_ms;
     /* The number of `results`.  A successful transaction has one result for each operation,
      * including skipped ones.  Any other command has a single result, of this type:
      *   KV_SET      for renewing a lease, or for setting a role, token or lease
-     *   KV_DELETE   for deleting a role, token or lease
+     *   KV_DELETE   for deleting a role, token or lease, and for COMMAND_EXPIRE
      *   KV_IMPORT   for a step of an import */
     uint32_t n;
     struct kv_result *results;

@@ -43,6 +43,7 @@ struct kv_change {
     /* The new version of the key.  For a delete, only `key` and `revision` are set. */
     struct kv_item item;
     bool deleted;
+    bool expired; /* True if the key was deleted because its time to live or its lease ran out. */
     /* True if `previous` is set.  That requires that the reader asked for it, that the key existed
      * before the change, and that its old version is not compacted. */
     bool has_previous;

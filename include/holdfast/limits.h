@@ -66,9 +66,12 @@ enum {
 
     /* ---- leases, locks and idempotency keys */
 
-    /* The most leases in a cluster.  Each key with its own time to live counts as one lease. */
+    /* The most leases in a cluster.  Keys with their own time to live do not count. */
     LEASES_MAX = 256 * 1024,
     LEASE_TTL_MIN_MS = 1000,
+    /* The id of a key's own lease has a sequence number in its high bits, and this many random bits
+     * (own_lease_id). */
+    OWN_LEASE_RANDOM_BITS = 32,
     /* A lock's keys consist of its name plus a lease id, so the name must leave room for the id. */
     LOCK_NAME_MAX = KEY_SIZE_MAX - 32,
     IDEMPOTENCY_KEY_MAX = 64,

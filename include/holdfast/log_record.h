@@ -20,6 +20,8 @@ enum {
     RECORD_SIZE_MAX = RECORD_HEADER_SIZE + COMMAND_SIZE_MAX,
 };
 
+#define RECORD_ELAPSED_MAX_MS ((UINT64_C(1) << 48) - 1)
+
 /* How expensive a log entry is allowed to be when it is applied.  A write is first proposed as
  * NOT_EXPENSIVE.  If it exceeds the limits of that class, it changes nothing, and the leader
  * proposes it again as MODERATELY_EXPENSIVE, and then if necessary in one of the other classes.
@@ -43,6 +45,10 @@ struct record {
      * and empty for RAFT_NOOP. */
     struct slice payload;
     enum write_cost cost;
+    /* How long the leader had had the previous entry when it proposed this one, by its monotonic
+     * clock; at most RECORD_ELAPSED_MAX_MS.  Applying the entry advances the lease clock by this
+     * much (statemachine_lease_clock). */
+    uint64_t elapsed_ms;
 };
 
 /* Writes only the header that precedes the payload.  The header ends with a checksum of the index,

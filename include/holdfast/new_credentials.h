@@ -9,6 +9,11 @@
 
 /* Returns a random id for a token or a lease.  The id is positive even as a signed number. */
 uint64_t random_id(void);
+/* Returns an id for the lease of one key with a time to live.  The ids that one thread makes
+ * ascend, so the rows of keys that are put together share pages of the state's file.  With fully
+ * random ids, each such key would cost extra page writes, both when it is put and when it expires.
+ * The low bits are random, so that one id does not reveal the next. */
+uint64_t own_lease_id(void);
 /* token_make creates a token with a random id and secret, and fills in token->id and token->digest.
  * `text` receives the string that clients send to authenticate.  That string is shown to the user
  * once, and is stored nowhere. */

@@ -288,12 +288,17 @@ struct get_op {
 /* The node always returns a full page, unless the range of keys ends first.  Filling the page may
  * take several iterations of the event loop. */
 struct list_op {
-    struct list_query query; /* The submitter sets only this field. */
+    struct list_query query; /* The submitter sets only this field and the next. */
+    bool with_leases;        /* If true, the node also fills in `leases`. */
     /* The keys that were found. If page.more is true, op_next_page prepares the request for the
      * next page. */
     struct list_result page;
     /* An array with one lease for each item of `page`, or NULL if none of the items has a lease. */
     struct key_lease *leases;
+    /* `leases` is filled in for the first `n_leases` items, which end at the offset `leases_at` of
+     * the page.  Private to the node. */
+    uint32_t n_leases;
+    size_t leases_at;
     struct blob *after; /* Owns the bytes of query.after for op_next_page. Private to the node. */
 };
 

@@ -1,13 +1,18 @@
 /* statemachine_leases.h - looks up the leases in the replicated state.
  *
- * A lease has a time to live, and the keys that are bound to it are deleted when it ends.  The
- * state machine stores the leases and their keys (src/statemachine/lease/lease_store.c), but never
- * expires a lease by itself.  The leader decides by its own clock when a lease has expired, and
- * then proposes a log entry that ends it (src/node/requests/leases.c).
+ * A lease has a time to live, and the keys that are bound to it are deleted when it ends.  There
+ * are two kinds:
  *
- * The leader keeps each lease's deadline in the state machine, because the state machine already
- * has an index of the leases.  But deadlines are not replicated, and no command's result depends on
- * them. */
+ *   - A *granted* lease is created by a client, and is kept in memory (lease/lease_store.c).  Its
+ *     keepalives are not logged, so only the leader knows when it expires.  The leader then
+ * proposes a log entry that ends it (src/node/requests/leases.c).
+ *   - An *own* lease is created by a put with a time to live, for that key alone.  It is only on
+ * disk (lease/own_leases.c), and has a replicated deadline on the lease clock.  A COMMAND_EXPIRE
+ *     deletes the keys whose deadline has come.
+ *
+ * The leader keeps the deadlines of granted leases in the state machine, because the state machine
+ * already has an index of them.  But those deadlines are not replicated, and no command's result
+ * depends on them. */
 #ifndef HOLDFAST_STATEMACHINE_LEASES_H
 #define HOLDFAST_STATEMACHINE_LEASES_H
 
@@ -24,13 +29,20 @@ struct statemachine;
  * lease has left.  A lease's field `renewal` records what the log does say about the lease's
  * keepalives.  It holds one of these values:
  *
- *   LEASE_NEW     The lease has had no keepalive since it was granted.
  *   a Raft term   The leader of that term may have answered keepalives, but no later leader has.
- *   LEASE_TIMED   The lease has had no keepalive since the time `silent_since_ms`, on the
- *                 replicated clock statemachine_lease_clock.  A new leader subtracts the time
- *                 since then from the time to live. */
+ *   LEASE_TIMED   The lease has had no keepalive since the time `silent_since_ms`.  For a granted
+ * lease, that time is statemachine_lease_clock minus statemachine_election_ms.  A new leader
+ * subtracts the time since then from the time to live. */
 #define LEASE_TIMED 0
-#define LEASE_NEW UINT64_MAX
+
+/* Returns how long a lease lasts on a node's clock.  The clocks of a node and a client may differ
+ * in speed by up to 1/DRIFT, so the time to live is extended by that fraction.  One more
+ * millisecond makes up for the rounding of the clock. */
+static inline uint64_t lease_full_ms(uint64_t ttl_ms)
+{
+    enum { DRIFT = 1000 };
+    return ttl_ms + ttl_ms / DRIFT + 1;
+}
 
 struct lease {
     struct lease_info info;
@@ -47,9 +59,17 @@ struct lease {
     raft_term term;   /* The Raft term in which `due_ms` was set, or 0 if it is not set. */
     raft_term ending; /* The Raft term in which this node proposed to expire the lease, or 0. */
 };
-/* Returns the lease with this id, or NULL.  The pointer is valid until the next entry is
+/* Returns the granted lease with this id, or NULL.  The pointer is valid until the next entry is
  * applied. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);
+/* Copies the granted or own lease with this id to *out.  Returns ERR_NO_LEASE if there is none, or
+ * an error of the store.  An own lease is always LEASE_TIMED, with a `silent_since_ms` on the lease
+ * clock. */
+MUST_CHECK enum err statemachine_read_lease(struct statemachine *sm, uint64_t id,
+                                            struct lease *out);
+/* Like statemachine_read_lease, for the lease with the smallest id above `id`. */
+MUST_CHECK enum err statemachine_read_next_lease(struct statemachine *sm, uint64_t id,
+                                                 struct lease *out);
 /* Describes how a key that is bound to a lease expires. */
 struct key_lease {
     uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
@@ -57,27 +77,36 @@ struct key_lease {
 };
 /* Describes the lease `id` to which a key is bound.  An `id` of 0 means that the key has no lease.
  * An old version of a key may name a lease that has since ended.  The time to live is then
- * LEASE_TTL_UNKNOWN_MS. */
-struct key_lease statemachine_key_lease(const struct statemachine *sm, uint64_t id);
-/* Returns the number of leases, and sets *keys to the number of keys that are bound to them. */
+ * LEASE_TTL_UNKNOWN_MS.  Fails only with an error of the store. */
+MUST_CHECK enum err statemachine_key_lease(struct statemachine *sm, uint64_t id,
+                                           struct key_lease *out);
+/* Returns the number of granted leases, which LEASES_MAX limits.  Sets *keys to the number of keys
+ * that have a lease of either kind. */
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);
-/* Returns the lease with the smallest id above `id`, or NULL if there is none. */
+/* Returns the granted lease with the smallest id above `id`, or NULL if there is none. */
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id);
-/* Returns the lease clock, a replicated counter of milliseconds.  Each leader advances it by the
- * time that it has spent as leader.  From this clock, a new leader learns how long a lease has
- * certainly gone without a keepalive (src/node/requests/leases.c). */
+/* Returns the lease clock, a replicated counter of milliseconds that never runs faster than real
+ * time.  Each applied entry advances it by the entry's `elapsed_ms`, unless no lease exists. */
 uint64_t statemachine_lease_clock(const struct statemachine *sm);
-/* Returns the shortest time to live among the leases that have had no keepalive in `term`, or
- * UINT64_MAX if there is no such lease.  The leader uses the result to decide how often to log a
- * COMMAND_LEASE_TIME, the command that measures how long those leases go without a keepalive.
- *
- * Returns 0 if the leader should log the command soon, because a lease is waiting for its
- * measurement to begin.  One waiting lease that was renewed in an earlier term is enough for that.
- * Newly granted leases count only once thousands of them are waiting. */
-uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term term);
-/* Returns the log index at which `lease` was last granted, or restarted by a KV_TOUCH.  A command
- * that expires the lease carries this index, and fails if the lease's index has changed in the
- * meantime.  The result is never 0, because 0 would disable that check. */
+/* Returns how much of the lease clock the first entries of terms have added.  Those periods include
+ * the elections, during which no client could renew its lease.  So they do not count against
+ * granted leases. */
+uint64_t statemachine_election_ms(const struct statemachine *sm);
+/* Returns the shortest time to live among the granted leases that are LEASE_TIMED, or UINT64_MAX if
+ * there is no such lease. */
+uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm);
+/* Returns a value of the lease clock before which no key's own time to live runs out, or UINT64_MAX
+ * if no key has one.  The result may be too low, because it does not rise when keys are deleted or
+ * touched.  statemachine_find_next_key_expiry makes it exact. */
+uint64_t statemachine_next_key_expiry(const struct statemachine *sm);
+MUST_CHECK enum err statemachine_find_next_key_expiry(struct statemachine *sm, uint64_t *work);
+/* Each applied entry does a limited amount of bookkeeping for leases: it removes own leases that
+ * have lost their key, and makes the leases of earlier terms LEASE_TIMED.  Returns true if some of
+ * that work is left for further entries. */
+bool statemachine_leases_need_entry(const struct statemachine *sm);
+/* Returns the log index at which `lease` was granted.  A command that expires the lease carries
+ * this index, and fails if the lease's index has changed in the meantime.  The result is never 0,
+ * because 0 would disable that check. */
 raft_index lease_grant_index(const struct lease *lease);
 /* Returns the next lease that the leader must check for expiry, or NULL if there are no leases.
  * Leases whose deadline was set in an earlier term come first.  The others follow in order of

@@ -229,6 +229,9 @@ MUST_CHECK enum err statemachine_history(struct statemachine *sm, const struct h
 struct program_run;
 struct program_run *program_run_new(void);
 void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL. */
+/* Sets the current value of the lease clock, from which the transaction computes the time that keys
+ * have left.  Without this call, it uses the clock of the last applied entry. */
+void program_run_set_lease_clock(struct program_run *run, uint64_t clock_ms);
 /* Runs the read-only transaction `command` until the time budget `*work` is spent.  Call it again
  * with the same arguments until it sets *done.  `result` is then the same as if the command had
  * been applied from the log, and it points into `run`.

@@ -77,6 +77,15 @@ uint64_t random_id(void)
     return id >> 2 | UINT64_C(1) << 62;
 }
 
+uint64_t own_lease_id(void)
+{
+    enum { SEQUENCE_BITS = 62 - OWN_LEASE_RANDOM_BITS };
+    static _Thread_local uint64_t sequence;
+    uint64_t sequence_mask = ((UINT64_C(1) << SEQUENCE_BITS) - 1) << OWN_LEASE_RANDOM_BITS;
+    sequence = sequence != 0 ? sequence + 1 : random_id();
+    return (random_id() & ~sequence_mask) | ((sequence << OWN_LEASE_RANDOM_BITS) & sequence_mask);
+}
+
 void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1])
 {
     unsigned char secret[SECRET_BYTES];

@@ -240,6 +240,9 @@ static void record_overload(const struct op *op)
         overload_record(OVERLOAD_QUEUES);
     else if (op->err == ERR_IDEMPOTENCY_FULL)
         overload_record(OVERLOAD_IDEMPOTENCY);
+    else if (op->err == ERR_TOO_LARGE && op_write_result(op) != NULL &&
+             command_has_type(blob_slice(op->write.command), COMMAND_SET_LEASE))
+        overload_record(OVERLOAD_LEASES);
 }
 
 static void on_returned(struct call *call)

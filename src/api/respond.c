@@ -391,6 +391,8 @@ static void write_error(struct json *out, const char *code, const char *message,
         json_bytes(out, "holder", failure->holder);
     if (failure->has_revision)
         json_u64(out, "revision", failure->revision);
+    if (failure->ttl_ms > 0)
+        json_u64(out, "ttl_ms", failure->ttl_ms);
     if (failure->oldest_revision > 0)
         json_u64(out, "oldest_revision", failure->oldest_revision);
     reply_write_time(out, "oldest_time", failure->oldest_time_ms);
@@ -534,7 +536,14 @@ static void fail_result(struct call *call)
     if (call->route->class == CLASS_BATCH && op != NULL)
         find_operation(call, &command, result->failed_op, &failure, where);
     problem_set(&problem, result->err, "", "%s%s", where, err_text(public_err(result->err)));
-    if (result->err == ERR_OUT_OF_RANGE && op != NULL && (op->has_min || op->has_max)) {
+    failure.ttl_ms = result->failed_left_ms;
+    if (result->err == ERR_TOO_LARGE && is_decoded && command.type == COMMAND_SET_LEASE) {
+        problem_set(
+            &problem, result->err,
+            "revoke leases that are no longer needed, or put keys with ?ttl=, which need no "
+            "lease; to see the leases: holdfast lease list",
+            "the cluster has reached its limit of %d leases", LEASES_MAX);
+    } else if (result->err == ERR_OUT_OF_RANGE && op != NULL && (op->has_min || op->has_max)) {
         char min[32] = "", max[32] = "";
         if (op->has_min)
             snprintf(min, sizeof min, " min=%" PRId64, op->min);
@@ -544,14 +553,17 @@ static void fail_result(struct call *call)
                     "nothing was changed; try again when the key has another value",
                     "%sadding %" PRId64 " would take key %s out of range:%s%s", where,
                     (int64_t)op->number, problem_quote(op->key).text, min, max);
+        if (failure.ttl_ms > 0)
+            snprintf(problem.hint, sizeof problem.hint,
+                     "nothing was changed; the key expires in %" PRIu64 " ms", failure.ttl_ms);
     } else if (result->err == ERR_KEY_NOT_FOUND && op != NULL) {
         problem_set(&problem, result->err, "it may have expired; put it again, with a ttl",
                     "%sthere is no key %s", where, problem_quote(op->key).text);
     } else if (result->err == ERR_BAD_REQUEST && op != NULL && op->type == KV_TOUCH) {
         problem_set(&problem, result->err,
-                    "put the key again with a ttl; if the key is bound to a shared lease, "
-                    "renew that lease with a keepalive",
-                    "%skey %s has no time to live of its own", where, problem_quote(op->key).text);
+                    "renew that lease with a keepalive, or put the key again with a ttl",
+                    "%skey %s is bound to a shared lease, and has no time to live of its own",
+                    where, problem_quote(op->key).text);
     } else if (result->err == ERR_CONDITION_FAILED && op != NULL) {
         struct problem_quote quote = problem_quote(op->key);
         unsigned long long now = result->failed_revision;

@@ -54,6 +54,7 @@ struct failure {
     /* If true, a write's condition failed, and `revision` is the key's current revision. */
     bool has_revision;
     uint64_t revision;
+    uint64_t ttl_ms; /* If not 0, an add was out of range, and its key expires after this time. */
     /* If `has_operation` is true, `operation` is the zero-based index of the failed operation in a
      * batch. */
     bool has_operation;

@@ -30,6 +30,9 @@ static const struct {
     [OVERLOAD_RATE] = { "rate", "the rate of requests",
                         "raise --request-rate, --request-bytes, --identity-rate or "
                         "--identity-bytes" },
+    [OVERLOAD_LEASES] = { "leases", "leases",
+                          "revoke unused leases (holdfast lease list), or put keys with a ttl, "
+                          "which need no lease" },
 };
 
 static struct {

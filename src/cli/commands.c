@@ -14,7 +14,7 @@ const struct client_command client_commands[] = {
     { "put", "KEY VALUE|-",
       "set the value of a key; with - as the value, read it from standard input",
       FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PUT, 2, 2, .run = client_put },
-    { "touch", "KEY --ttl=DURATION", "restart a key's time to live, without changing the key",
+    { "touch", "KEY --ttl=DURATION", "restart a key's time to live, or give it one",
       FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_TOUCH, 1, 1, .run = client_touch },
     { "delete", "KEY | --prefix=PREFIX | --all", "delete a key, or all keys with a prefix",
       FLAG_WRITE | FLAG_CONDITION | FLAG_PERCENT | FLAG_PREFIX | FLAG_ALL | FLAG_DRY_RUN, 0, 1,

@@ -38,6 +38,8 @@ static void print_changes(const struct client_flags *flags, const struct holdfas
         printf("%" PRIu64 "\t%s\t%s\t", change->kv.revision,
                change->time[0] != '\0' ? change->time : "-", change->deleted ? "delete" : "put");
         client_print_bytes(change->kv.key, flags->percent);
+        if (change->expired && !flags->keys_only)
+            fputs("\t(expired)", stdout);
         if (!change->deleted && !flags->keys_only) {
             putchar('\t');
             client_print_bytes(change->kv.value, false);

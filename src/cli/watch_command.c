@@ -26,6 +26,8 @@ static void print_event(const struct printing *printing, const struct holdfast_e
 {
     printf("%-8" PRIu64 " %-6s ", event->kv.revision, event->deleted ? "delete" : "put");
     client_print_bytes(event->kv.key, printing->flags->percent);
+    if (event->expired)
+        fputs("  (expired)", stdout);
     if (!event->deleted) {
         fputs("  ", stdout);
         client_print_bytes(event->kv.value, false);

@@ -184,6 +184,7 @@ bool response_read_error(struct result *result, const struct cJSON *json, bool *
     if (read_number(error, "operation", &failed_op))
         r->failed_op = (size_t)failed_op;
     r->branch = read_text(result, error, "branch");
+    read_number(error, "ttl_ms", &r->left_ms);
     read_number(error, "oldest_revision", &r->oldest_revision);
     r->oldest_time = read_text(result, error, "oldest_time");
     return true;
@@ -213,7 +214,7 @@ static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv
     read_number(json, "revision", &kv->revision);
     read_number(json, "create_revision", &kv->create_revision);
     read_number(json, "version", &kv->version);
-    kv->expires = tree_get(json, "lease") != NULL;
+    kv->expires = tree_get(json, "lease") != NULL || tree_get(json, "ttl_ms") != NULL;
     read_number(json, "ttl_ms", &kv->left_ms);
     if (read_number(json, "lease_ttl_ms", &kv->lease_ttl_ms) && !tree_is_true(json, "own_lease"))
         kv->lease = read_text(result, json, "lease");
@@ -318,6 +319,7 @@ static bool fill_history(struct result *result, const cJSON *json)
         if (type == NULL || !read_kv(result, item, &change->kv))
             return false;
         change->deleted = strcmp(type, "delete") == 0;
+        change->expired = tree_is_true(item, "expired");
         change->time = read_text(result, item, "time");
     }
     r->oldest_time = read_text(result, json, "oldest_time");
@@ -478,6 +480,7 @@ bool response_read_events(struct result *result, const struct cJSON *json,
         if (type == NULL || !read_kv(result, item, &event->kv))
             return false;
         event->deleted = strcmp(type, "delete") == 0;
+        event->expired = tree_is_true(item, "expired");
         event->has_previous = read_bytes(result, item, "previous", &event->previous);
     }
     return true;

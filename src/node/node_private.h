@@ -176,11 +176,10 @@ struct node {
     struct op_list changes; /* Requests to change the members or the leader (OP_CHANGE). */
     uint32_t n_changes;
 
-    /* The last term in which this node was the leader and ran the expiry timers of the clients'
-     * leases (leases.c). */
-    raft_term led_term;
-    uint64_t led_since_ms; /* The time at which this node started the lease timers in `led_term`. */
-    raft_index led_index;  /* The last index of the log at `led_since_ms`. */
+    /* When this node appended the first entry of the last term in which it was the leader, and the
+     * index of that entry. */
+    uint64_t led_since_ms;
+    raft_index led_index;
 
     /* ---- calls from the modules up to node.c, which avoid circular dependencies */
 

@@ -85,6 +85,8 @@ void op_clear_result(struct op *op)
         list_result_clear(&op->list.page);
         free(op->list.leases);
         op->list.leases = NULL;
+        op->list.n_leases = 0;
+        op->list.leases_at = 0;
         break;
     case OP_HISTORY:
         history_result_clear(&op->history.page);

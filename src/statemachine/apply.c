@@ -20,6 +20,7 @@
 #include "statemachine_private.h"
 #include "txn/program.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_header.h>
@@ -33,6 +34,7 @@
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
 #include <holdfast/statemachine_import.h>
+#include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_reads.h>
 
 /* Subtracts the cost of decoding a command and checking its permissions from the time budget
@@ -88,6 +90,7 @@ static enum err run_program(struct statemachine *sm, const struct record *entry,
 {
     mvcc_set_time(&sm->mvcc, entry->time_ms);
     sm->run->cost = entry->cost;
+    sm->run->lease_clock_ms = sm->entry_clock_ms;
     enum err err = program_continue(sm, sm->run, command, work, result);
     if (err != OK || is_running(sm))
         return err;
@@ -95,6 +98,16 @@ static enum err run_program(struct statemachine *sm, const struct record *entry,
     if (command->type == COMMAND_END_LEASE && result->err == OK)
         leases_drop(sm, command->lease.id);
     return OK;
+}
+
+static enum err expire_keys(struct statemachine *sm, const struct record *entry, uint64_t *work,
+                            struct command_result *result)
+{
+    mvcc_set_time(&sm->mvcc, entry->time_ms);
+    enum err err = leases_expire_keys(sm, work, result);
+    if (err == OK)
+        mvcc_commit(&sm->mvcc);
+    return err;
 }
 
 static enum err dispatch(struct statemachine *sm, const struct record *entry,
@@ -111,9 +124,8 @@ static enum err dispatch(struct statemachine *sm, const struct record *entry,
     case COMMAND_RENEW_LEASE:
         result->err = leases_renew(sm, command->lease.id);
         return OK;
-    case COMMAND_LEASE_TIME:
-        leases_advance_clock(sm, command, work);
-        return OK;
+    case COMMAND_EXPIRE:
+        return expire_keys(sm, entry, work, result);
     case COMMAND_COMPACT:
         result->err = mvcc_compact(&sm->mvcc, command->revision);
         return is_store_error(result->err) ? result->err : OK;
@@ -159,7 +171,9 @@ static enum err apply_command(struct statemachine *sm, const struct record *entr
     if (has_finished)
         charges_end(sm, &command, sm->mvcc.revision != revision, result);
     if (has_finished && runs && result->err == OK)
-        leases_touch(sm, &command, result);
+        err = leases_touch(sm, &command, result);
+    if (has_finished && err == OK)
+        err = leases_remove_unused(sm, command.n, work);
     result->needed_bytes = sm->needed_bytes;
     return err;
 }
@@ -201,13 +215,20 @@ enum err statemachine_apply_part(struct statemachine *sm, const struct record *e
     blob_unref(sm->replayed);
     sm->replayed = NULL;
     sm->term = entry->term;
+    sm->entry_clock_ms = statemachine_lease_clock(sm) + entry->elapsed_ms;
+    sm->entry_election_ms =
+        statemachine_election_ms(sm) + (entry->term != sm->applied_term ? entry->elapsed_ms : 0);
     *result = (struct command_result){ .index = entry->index,
                                        .term = entry->term,
                                        .results = sm->results };
     enum err err = apply_entry(sm, entry, work, result, done);
     tables_end_read(&sm->mvcc.tables);
-    if (err != OK)
+    if (err == OK)
+        err = leases_store_error(sm);
+    if (err != OK) {
         sm->failed = true;
+        *done = false;
+    }
     if (!*done)
         return err;
     sm->applied = entry->index;
@@ -236,6 +257,7 @@ enum err statemachine_query(struct statemachine *sm, struct program_run *run, st
         result->err = ERR_UNAUTHENTICATED;
     else if (begins && command.as != 0)
         result->err = auth_store_authorize(sm, 0, &command, &result->failed_op);
+    run->lease_clock_ms = max_u64(run->lease_clock_ms, statemachine_lease_clock(sm));
     if (result->err == OK)
         err = program_continue(sm, run, &command, work, result);
     spend_on_steps(&command, begins, work);

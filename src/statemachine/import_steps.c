@@ -283,6 +283,8 @@ static enum err run(struct statemachine *sm, const struct import_step *step, uin
             leases_set_imported(sm, &lease);
         return OK;
     default:
+        /* No client could renew a lease during the import, so that time must not count. */
+        leases_forget_silence(sm);
         import->session = 0;
         return OK;
     }

@@ -144,6 +144,30 @@ enum err statemachine_history(struct statemachine *sm, const struct history_quer
     return end_read(sm, mvcc_history(&sm->mvcc, query, result, work));
 }
 
+enum err statemachine_read_lease(struct statemachine *sm, uint64_t id, struct lease *out)
+{
+    /* Reads already show the keys of an ending lease as gone, so the lease counts as absent. */
+    return id == sm->mvcc.ending_lease ? ERR_NO_LEASE : end_read(sm, leases_read(sm, id, out));
+}
+
+enum err statemachine_read_next_lease(struct statemachine *sm, uint64_t id, struct lease *out)
+{
+    return end_read(sm, leases_read_next(sm, id, out));
+}
+
+enum err statemachine_key_lease(struct statemachine *sm, uint64_t id, struct key_lease *out)
+{
+    struct lease lease = { .info.ttl_ms = id != 0 ? LEASE_TTL_UNKNOWN_MS : 0 };
+    enum err err = id != 0 ? end_read(sm, leases_read(sm, id, &lease)) : OK;
+    *out = (struct key_lease){ lease.info.ttl_ms, lease.info.single };
+    return err == ERR_NO_LEASE ? OK : err;
+}
+
+enum err statemachine_find_next_key_expiry(struct statemachine *sm, uint64_t *work)
+{
+    return end_read(sm, leases_find_next_key_expiry(sm, work));
+}
+
 enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                  struct list_result *result, uint64_t *work)
 {

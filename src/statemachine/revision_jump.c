@@ -110,6 +110,20 @@ static enum err reopen_revision(struct mvcc *mvcc)
     return OK;
 }
 
+/* Does one step of the way back to an earlier revision.  The changes of an unfinished log entry may
+ * need the own leases that have lost their key, so those changes are rolled back first.  The
+ * remaining unused leases are removed before any finished revision is reopened. */
+static enum err step_back(struct statemachine *sm, uint64_t *work)
+{
+    struct mvcc *mvcc = &sm->mvcc;
+    if (mvcc->unfinished_changes > 0)
+        return mvcc_undo(mvcc, sm->reopened ? leases_undo_past_move : leases_undo_move, sm, work);
+    if (leases_have_unused(sm))
+        return leases_remove_unused(sm, 0, work);
+    sm->reopened = true;
+    return reopen_revision(mvcc);
+}
+
 enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
                               uint64_t *work, bool *done)
 {
@@ -119,10 +133,12 @@ enum err statemachine_restore(struct statemachine *sm, const struct restore_poin
         return ERR_OUT_OF_RANGE;
     while (err == OK && *work > 0 &&
            (mvcc->unfinished_changes > 0 || mvcc->revision > point->revision))
-        err = mvcc->unfinished_changes > 0 ? mvcc_undo(mvcc, leases_undo_past_move, sm, work)
-                                           : reopen_revision(mvcc);
-    tables_end_read(&mvcc->tables);
+        err = step_back(sm, work);
     *done = err == OK && mvcc->unfinished_changes == 0 && mvcc->revision == point->revision;
+    if (*done)
+        err = leases_convert_placeholders(sm, work, done);
+    tables_end_read(&mvcc->tables);
+    *done = *done && err == OK;
     if (!*done)
         return err;
     /* The data is now rolled back to `point->revision`.  But clients have already seen the later

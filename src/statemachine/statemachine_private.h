@@ -150,11 +150,16 @@ struct statemachine {
     /* True after applying has failed, perhaps in the middle of an entry.  The state in memory may
      * then be inconsistent, so it is never flushed again. */
     bool failed;
-    bool urgent; /* True if the write buffer has a change that should be flushed without delay. */
+    bool urgent;   /* True if the write buffer has a change that should be flushed without delay. */
+    bool reopened; /* True once a restore has begun to roll back finished revisions. */
 
     /* ---- fields for the log entry that is being applied */
 
     raft_term term;
+    /* The lease clock at the time when the entry was proposed (statemachine_lease_clock). */
+    uint64_t entry_clock_ms;
+    /* The part of `entry_clock_ms` that was spent on elections (statemachine_election_ms). */
+    uint64_t entry_election_ms;
     struct program_run *run;
     /* These four fields keep the values that mvcc.keys, mvcc.tables.sum, mvcc.charged and
      * mvcc.data_bytes had before the entry began. */

@@ -13,6 +13,7 @@
  * If the sum ends at 0, exactly one link points to each change.  That proves that each key has one
  * ordered chain, because links only lead backward, and each key has only one starting row. */
 #include "auth/auth_store.h"
+#include "lease/lease_store.h"
 #include "mvcc/mvcc.h"
 #include "mvcc/rows.h"
 #include "mvcc/tables.h"
@@ -64,10 +65,9 @@ bool statemachine_row_decodes(enum state_table table, struct slice key, struct s
     }
 }
 
-/* Records that TABLE_LEASE_KEYS must have a row that binds `key` to `lease`.  Returns false if the
- * lease does not exist.  The state is then corrupt, because a lease is removed only after its last
- * key. */
-static bool expect_binding(struct check *check, uint64_t lease, struct slice key)
+/* Records that TABLE_LEASE_KEYS must have a row that binds `key` to `lease`.  Returns ERR_CORRUPT
+ * if the lease does not exist, because a lease is removed only after its last key. */
+static enum err expect_binding(struct check *check, uint64_t lease, struct slice key)
 {
     unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
     big_endian_put(buf, lease, LEASE_ID_SIZE);
@@ -75,7 +75,9 @@ static bool expect_binding(struct check *check, uint64_t lease, struct slice key
     check->bindings +=
         row_checksum(TABLE_LEASE_KEYS, slice_of(buf, LEASE_ID_SIZE + key.size), slice_text(""));
     check->leased_keys++;
-    return lease == check->sm->mvcc.ending_lease || statemachine_lease(check->sm, lease) != NULL;
+    struct lease found;
+    enum err err = leases_read(check->sm, lease, &found);
+    return err == ERR_NO_LEASE || (err == OK && found.n_keys == 0) ? ERR_CORRUPT : err;
 }
 
 /* Returns the checksum that identifies one change of `key`: the put or delete at `at` in the
@@ -102,12 +104,13 @@ static enum err check_key(struct check *check, struct slice key, struct slice by
     if (key.size > KEY_SIZE_MAX || !index_row_decode(bytes, &row) ||
         !kv_position_before(row.at, mvcc_end(&check->sm->mvcc)))
         return ERR_CORRUPT;
-    if (row.lease != 0 && !expect_binding(check, row.lease, key))
-        return ERR_CORRUPT;
+    enum err err = row.lease != 0 ? expect_binding(check, row.lease, key) : OK;
+    if (err != OK)
+        return err;
     check->data_bytes += key_data_bytes(key.size, &row);
     check->links -= target_checksum(check, key, row.at, true);
     check->prepaid += delete_charge(key.size);
-    enum err err = mvcc_read_change(&check->sm->mvcc, row.at, key, &change, &work);
+    err = mvcc_read_change(&check->sm->mvcc, row.at, key, &change, &work);
     if (err != OK)
         return err;
     bool agree = change.create_revision == row.create_revision && change.version == row.version &&
@@ -215,6 +218,8 @@ enum err statemachine_verify(struct statemachine *sm)
         err = tables_for_each(&mvcc->tables, TABLE_VERSIONS, check_shortcut, &check);
     if (err == OK)
         err = tables_for_each(&mvcc->tables, TABLE_REVISIONS, check_change, &check);
+    if (err == OK)
+        err = leases_verify(sm);
     tables_end_read(&mvcc->tables);
     uint64_t leased_keys;
     statemachine_count_leases(sm, &leased_keys);

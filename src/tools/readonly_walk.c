@@ -208,8 +208,10 @@ static enum err read_keys(void *arg, struct statemachine *sm, bool *done)
     enum err err = statemachine_list(sm, latest, &keys->query, &page, &work);
     while (!*done && bytes < TXN_BYTES_MAX && kv_page_next(&page.items, &at, &listed)) {
         struct blob *buffer = NULL;
-        bool is_damaged = statemachine_get(sm, latest, listed.key, SIZE_MAX, &item, &buffer) != OK;
-        struct key_lease lease = statemachine_key_lease(sm, is_damaged ? 0 : item.lease);
+        struct key_lease lease = { 0 };
+        bool is_damaged =
+            statemachine_get(sm, latest, listed.key, SIZE_MAX, &item, &buffer) != OK ||
+            statemachine_key_lease(sm, item.lease, &lease) != OK;
         *done = !keys->fn(keys->walk->arg, is_damaged ? &listed : &item, lease, is_damaged);
         blob_unref(buffer);
         bytes += listed.value_size;

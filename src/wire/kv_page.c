@@ -12,7 +12,12 @@
 
 #include <stdlib.h>
 
-enum { CAPACITY_MIN = 256, FLAG_HAS_VALUE = 1 << 0, FLAG_PREVIOUS_FOLLOWS = 1 << 1 };
+enum {
+    CAPACITY_MIN = 256,
+    FLAG_HAS_VALUE = 1 << 0,
+    FLAG_PREVIOUS_FOLLOWS = 1 << 1,
+    FLAG_EXPIRED = 1 << 2,
+};
 
 void kv_page_reserve(struct kv_page *page, size_t size)
 {
@@ -58,7 +63,8 @@ void kv_page_add_change(struct kv_page *page, const struct kv_change *change)
 {
     const struct kv_item deleted = { .key = change->item.key, .revision = change->item.revision };
     add_item(page, change->deleted ? &deleted : &change->item,
-             change->has_previous ? FLAG_PREVIOUS_FOLLOWS : 0);
+             flag_if(change->has_previous, FLAG_PREVIOUS_FOLLOWS) |
+                 flag_if(change->expired, FLAG_EXPIRED));
     if (change->has_previous)
         add_item(page, &change->previous, 0);
 }
@@ -89,7 +95,7 @@ static bool take_item(struct slice *items, struct kv_item *out, unsigned *flags)
     out->value = read_slice(&reader, *flags & FLAG_HAS_VALUE ? out->value_size : 0);
     bool sizes_valid =
         key_size > 0 && key_size <= KEY_SIZE_MAX && out->value_size <= VALUE_SIZE_MAX;
-    bool flags_valid = *flags <= (FLAG_HAS_VALUE | FLAG_PREVIOUS_FOLLOWS);
+    bool flags_valid = *flags <= (FLAG_HAS_VALUE | FLAG_PREVIOUS_FOLLOWS | FLAG_EXPIRED);
     if (reader.bad || !sizes_valid || !flags_valid)
         return false;
     *items = slice_of(reader.at, reader.left);
@@ -125,6 +131,7 @@ bool kv_page_next_change(const struct kv_page *page, size_t *at, struct kv_chang
     if (!next_item(page, at, &out->item, &flags))
         return false;
     out->deleted = out->item.version == 0;
+    out->expired = flags & FLAG_EXPIRED;
     out->has_previous = (flags & FLAG_PREVIOUS_FOLLOWS) && kv_page_next(page, at, &out->previous);
     return true;
 }

@@ -24,13 +24,14 @@ static uint64_t record_checksum(raft_index index, const unsigned char *header, s
 void record_encode_header(const struct record *record, unsigned char out[RECORD_HEADER_SIZE])
 {
     ASSERT(record->index > 0 && record->term > 0);
-    ASSERT(record->payload.size <= COMMAND_SIZE_MAX);
+    ASSERT(record->payload.size <= COMMAND_SIZE_MAX && record->elapsed_ms <= RECORD_ELAPSED_MAX_MS);
 
     struct writer writer = writer_of(out, RECORD_HEADER_SIZE);
     write_u64(&writer, record->term);
     write_u8(&writer, (uint8_t)record->kind);
     write_u8(&writer, (uint8_t)record->cost);
-    write_zeros(&writer, 6);
+    write_u32(&writer, (uint32_t)record->elapsed_ms);
+    write_u16(&writer, (uint16_t)(record->elapsed_ms >> 32));
     write_u64(&writer, record->time_ms);
     write_u64(&writer, record_checksum(record->index, out, record->payload));
 }
@@ -48,7 +49,8 @@ static struct record read_record(raft_index index, struct reader *reader, uint64
     struct record record = { .index = index, .term = read_u64(reader) };
     record.kind = (enum raft_kind)read_u8(reader);
     record.cost = (enum write_cost)read_u8(reader);
-    read_zeros(reader, 6);
+    record.elapsed_ms = read_u32(reader);
+    record.elapsed_ms |= (uint64_t)read_u16(reader) << 32;
     record.time_ms = read_u64(reader);
     *sum = read_u64(reader);
     record.payload = read_slice(reader, reader->left);

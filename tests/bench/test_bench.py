@@ -61,6 +61,10 @@ class Bench(unittest.TestCase):
         table = self.check(run("history.py", *self.flags, "--rows", "ranges,past", "--shrink", "100"))
         self.assertRegex(table, r"(?m)^first key of a queue: CPU, ms +\d")
 
+    def test_the_expiry_benchmark_runs(self):
+        table = self.check(run("expiry.py", *self.flags, "--keys", "4000", "--due", "2000"))
+        self.assertRegex(table, r"(?m)^expired per s +\d")
+
     def test_the_watch_benchmark_runs(self):
         table = self.check(run("watches.py", *self.flags, "--watchers", "20+5", "--nodes", "1"))
         self.assertRegex(table, r"(?m)^20\+5 +holdfast +\d")

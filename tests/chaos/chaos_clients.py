@@ -134,6 +134,7 @@ class Client(threading.Thread):
         self.revisions = {} # what was last seen of a key
         self.writes = 0
         self.expiring = set() # keys that it has given a time to live
+        self.short_lived = None # a key that expires during the run, and that it has not yet found absent
         self.stretch = 1 # of the timeout
         self.path = f"{shared.directory}/history.{number}.jsonl"
 
@@ -167,7 +168,8 @@ class Client(threading.Thread):
     def send_random_request(self):
         choice = self.rng.random()
         if choice < 0.10 and self.shared.uses_queues:
-            self.rng.choice((self.append, self.pop, self.claim, self.count_to_bound, self.count_down, self.use_ttl))()
+            self.rng.choice((self.append, self.pop, self.claim, self.count_to_bound, self.count_down, self.use_ttl,
+                             self.watch_expiry))()
         elif choice < 0.30:
             self.read()
         elif choice < 0.40:
@@ -238,8 +240,8 @@ class Client(threading.Thread):
         record["outcome"] = known.get(outcome, "unknown")
         record["code"] = response.get("error", {}).get("code")
 
-    def read(self, *how):
-        record = {"op": "get", "key": self.key(), "how": "".join(how)}
+    def read(self, *how, key=None):
+        record = {"op": "get", "key": key or self.key(), "how": "".join(how)}
 
         def on_response(status, response):
             if status == 200:
@@ -252,6 +254,7 @@ class Client(threading.Thread):
             else:
                 self.error(record, status, response)
         self.send(record, "GET", f"/kv/{record['key']}", self.time_limit() + list(how), None, on_response)
+        return record
 
     def write(self, record, *query):
         key = record["key"]
@@ -363,6 +366,25 @@ class Client(threading.Thread):
             self.write({"op": "delete", "key": key})
         else:
             self.touch(key)
+
+    def watch_expiry(self):
+        """Puts a key with a short time to live, and reads it until it is gone.  For the checker, the expiry is a delete
+        with an unknown outcome, which is called when the time to live has passed.  So the key may vanish only after
+        that time, and may never return."""
+        if self.short_lived is not None:
+            record = self.read(key=self.short_lived)
+            if record["outcome"] == "ok" and "value" not in record:
+                self.expiring.discard(self.short_lived)
+                self.short_lived = None
+            return
+        value = self.value()
+        self.short_lived = f"e.{value}"
+        self.expiring.add(self.short_lived)
+        put = {"op": "set", "key": self.short_lived, "value": value}
+        self.write(put, "ttl=1s")
+        expiry = {"op": "delete", "key": put["key"], "process": self.number, "node": put["node"], "outcome": "unknown",
+                  "call": put["call"] + 1_000_000_000}
+        self.file.write(json.dumps(expiry, separators=(",", ":")) + "\n")
 
     def touch(self, key):
         """It changes nothing that the checker knows, so it counts as a comparison with what it returns."""

@@ -2,7 +2,8 @@
 It writes their files and backups in the versions that it has found.
 
 make_fixture.py writes the archives.  HACKING.md ("Release") says when.  before-0.2.0.tar.xz was written in the
-same way by the program of commit 7306d79.  Only its backup must stay usable, so that archive has no data directory."""
+same way by the program of commit 7306d79.  Only its backup must stay usable, so that archive has no data directory.
+before-0.2.0-ttl.backup is a backup by the same program, whose keys have a time to live."""
 import base64
 import contextlib
 import json
@@ -15,7 +16,7 @@ import unittest
 
 from support import ram_disk
 from support.auth import ROOT, root_file
-from support.cluster import PATIENT, TOP, Cluster, ask, main
+from support.cluster import PATIENT, TOP, Cluster, ask, main, wait_for
 from support.commands import backup, output_of, restore
 
 ARCHIVES = sorted(pathlib.Path(__file__).parent.glob("*.tar.xz"))
@@ -129,6 +130,18 @@ class Fixtures(unittest.TestCase):
                     node = restored(f"--at={moment['revision']}")
                     self.assertEqual(keys_of(node), moment["keys"])
                     self.assertEqual(node.stop(), 0)
+
+    def test_keys_of_an_early_backup_keep_their_time_to_live(self):
+        with Cluster(1, environment=PATIENT) as cluster:
+            restore(cluster, f"{TOP}/tests/compatibility/before-0.2.0-ttl.backup", "--min-revision=1")
+            node = cluster.start().wait_leader()
+            with node.client() as db:
+                self.assertEqual([db.list(key)[0].ttl for key in ("day", "replaced")], [86400, 7200])
+                self.assertEqual(db.batch([{"type": "touch", "key": "day", "ttl": "1h"}]).results[0].ttl, 3600)
+                wait_for("the key with a ttl of 3 s expires", lambda: db.get("short") is None)
+                self.assertEqual([item.key for item in db.list("")], ["day", "replaced"])
+            self.assertEqual(node.stop(), 0)
+            output_of("doctor", f"--data-dir={cluster.directory}/data", f"--id={node.name}")
 
     def test_a_reader_that_follows_the_format_document_finds_the_keys(self):
         read = runpy.run_path(f"{TOP}/examples/python/read_backup.py")["contents"]

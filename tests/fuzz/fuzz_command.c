@@ -84,8 +84,8 @@ static struct blob *encode_auth(const struct command *command)
         return command_encode_keep_lease(command->lease.id, command->readonly);
     case COMMAND_RENEW_LEASE:
         return command_encode_renew_lease(command->lease.id);
-    case COMMAND_LEASE_TIME:
-        return command_encode_lease_time(command->elapsed_ms, command->granted_up_to);
+    case COMMAND_EXPIRE:
+        return command_encode_expire();
     default:
         FUZZ_MUST(command->type == COMMAND_TIME && command->as == 0);
         return command_encode_time();

@@ -138,7 +138,7 @@ static void write_auth_commands(void)
                            command_encode_lease(&lease),
                            command_encode_expiry(&lease),
                            command_encode_keep_lease(lease.id, true),
-                           command_encode_lease_time(100, lease.granted),
+                           command_encode_expire(),
                            command_encode_as_user(token.id, 0, blob_slice(batch)),
                            command_encode_idempotent(&idempotency, blob_slice(batch)) };
     static const char *const names[] = { "seed-role",      "seed-token",      "seed-no-role",

@@ -27,6 +27,7 @@ struct machine {
     struct command_result result;       /* of the last apply */
     uint64_t part;                      /* work in one part of an entry; 0: all at once */
     void (*between)(struct machine *m); /* called after each part but the last */
+    uint64_t elapsed_ms;                /* of each entry that is applied from now on */
 };
 
 static inline void machine_boot(struct machine *m)
@@ -57,8 +58,12 @@ static inline void machine_fini(struct machine *m)
 static inline enum err machine_feed(struct machine *m, raft_index index)
 {
     struct blob *payload = m->log[index - 1];
-    struct record entry = { index, 1 + index / 100, payload != NULL ? RAFT_DATA : RAFT_NOOP, index,
-                            .payload = payload != NULL ? blob_slice(payload) : slice_of(NULL, 0) };
+    struct record entry = { index,
+                            1 + index / 100,
+                            payload != NULL ? RAFT_DATA : RAFT_NOOP,
+                            index,
+                            .payload = payload != NULL ? blob_slice(payload) : slice_of(NULL, 0),
+                            .elapsed_ms = m->elapsed_ms };
     for (;;) {
         uint64_t work = m->part;
         bool done;

@@ -392,7 +392,7 @@ static void apply_each_type_of_command(struct machine *m)
         NULL, /* finishes the import */
         command_encode_lease(&(struct lease_info){ .id = 7, .ttl_ms = 60000 }),
         command_encode_renew_lease(7),
-        command_encode_lease_time(5, 1),
+        command_encode_expire(),
         command_encode_end_lease(7),
         program_of(op_set("a", "1")),
         NULL, /* compacts */

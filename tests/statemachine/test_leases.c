@@ -7,6 +7,7 @@
 #include <holdfast/command_auth.h>
 #include <holdfast/command_header.h>
 #include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_restore.h>
 
 static const struct command_result *grant(struct machine *m, uint64_t id)
 {
@@ -38,8 +39,8 @@ static enum err attach(struct machine *m, const char *key, uint64_t lease, uint6
 
 static uint64_t n_keys(struct machine *m, uint64_t id)
 {
-    const struct lease *lease = statemachine_lease(m->sm, id);
-    return lease != NULL ? lease->n_keys : UINT64_MAX;
+    struct lease lease;
+    return statemachine_read_lease(m->sm, id, &lease) == OK ? lease.n_keys : UINT64_MAX;
 }
 
 TEST_SETTINGS(.timeout_s = 30);
@@ -102,12 +103,12 @@ TEST(each_put_with_a_ttl_creates_a_new_lease)
     machine_init(&m);
     ck_assert_int_eq(attach(&m, "a", 21, 5000), OK);
     ck_assert_int_eq(attach(&m, "a", 22, 5000), OK);
-    ck_assert_ptr_null(statemachine_lease(m.sm, 21));
+    ck_assert_uint_eq(n_keys(&m, 21), UINT64_MAX);
     ck_assert_int_eq(end(&m, 21)->err, ERR_NO_LEASE);
     ck_assert_str_eq(value_of(&m, "a"), "1");
     ck_assert_int_eq(attach(&m, "b", 22, 0), ERR_NO_LEASE); /* it is for `a` alone */
     apply_one(&m, op_delete_prefix(""));
-    ck_assert_ptr_null(statemachine_lease(m.sm, 22));
+    ck_assert_uint_eq(n_keys(&m, 22), UINT64_MAX);
     expect_verified(&m);
     machine_fini(&m);
 }
@@ -117,43 +118,156 @@ static struct kv_op touch(const char *key, uint64_t ttl_ms)
     return (struct kv_op){ KV_TOUCH, .key = slice_text(key), .ttl_ms = ttl_ms };
 }
 
-static struct blob *expiry_of(struct machine *m, uint64_t id)
+/* Lets `ms` pass, applies a COMMAND_EXPIRE, and returns the number of keys that it has deleted. */
+static uint64_t expire_after(struct machine *m, uint64_t ms)
 {
-    raft_index granted = lease_grant_index(statemachine_lease(m->sm, id));
-    return command_encode_expiry(&(struct lease_info){ .id = id, .granted = granted });
+    m->elapsed_ms = ms;
+    uint64_t deleted = machine_apply(m, command_encode_expire())->results[0].deleted;
+    m->elapsed_ms = 0;
+    return deleted;
 }
 
-TEST(an_expiry_that_was_proposed_before_a_touch_fails)
+static uint64_t left_ms(struct machine *m, const char *key)
+{
+    return machine_apply(m, program_of(op_get(key)))->results[0].left_ms;
+}
+
+/* Puts the keys "k0", "k1" and so on.  The own lease of key i is 100 + i. */
+static void put_expiring(struct machine *m, uint32_t n, uint64_t ttl_ms)
+{
+    enum { BATCH = 1000 };
+    static struct kv_op ops[BATCH];
+    static char keys[BATCH][16];
+    for (uint32_t i = 0; i < n; i++) {
+        snprintf(keys[i % BATCH], sizeof keys[0], "k%u", i);
+        ops[i % BATCH] = bound(op_set(keys[i % BATCH], "1"), 100 + i, ttl_ms);
+        if ((i + 1) % BATCH == 0 || i + 1 == n)
+            ck_assert_int_eq(run(m, ops, i % BATCH + 1), OK);
+    }
+}
+
+TEST(a_key_expires_a_thousandth_after_its_ttl_and_a_touch_restarts_that_time)
 {
     struct machine m;
     machine_init(&m);
     attach(&m, "a", 21, 5000);
-    struct blob *expiry = expiry_of(&m, 21);
+    ck_assert_uint_eq(m.result.results[0].left_ms, 5000);
+    ck_assert_uint_eq(expire_after(&m, 5005), 0);
+    ck_assert_uint_eq(left_ms(&m, "a"), 1);
     ck_assert_int_eq(machine_apply(&m, program_of(touch("a", 9000)))->err, OK);
-    ck_assert_int_eq(machine_apply(&m, expiry)->err, ERR_NO_LEASE);
-    ck_assert_int_eq(machine_apply(&m, expiry_of(&m, 21))->err, OK);
+    ck_assert_uint_eq(expire_after(&m, 4000), 0);
+    machine_flush(&m);
+    machine_crash(&m, 1);
+    ck_assert_uint_eq(left_ms(&m, "a"), 5000);
+    ck_assert_uint_eq(expire_after(&m, 5009), 0);
+    ck_assert_uint_eq(expire_after(&m, 1), 1);
     ck_assert_ptr_null(value_of(&m, "a"));
+    ck_assert_uint_eq(statemachine_next_key_expiry(m.sm), UINT64_MAX);
+    expect_verified(&m);
     machine_fini(&m);
 }
 
-/* An expensive grant can overtake an entry of the lease clock, whose period ended before it. */
-TEST(a_new_lease_is_timed_only_after_its_grant)
+TEST(an_add_or_a_touch_gives_a_ttl_to_a_key_without_one)
+{
+    struct machine m;
+    machine_init(&m);
+    set(&m, "n", "1");
+    set(&m, "t", "kept");
+    struct kv_op add = { KV_ADD, .key = slice_text("n"), .number = 1, .has_max = true, .max = 3 };
+    const struct kv_op ops[] = { bound(add, 21, 5000), bound(touch("t", 0), 22, 9000) };
+    ck_assert_int_eq(run(&m, ops, 2), OK);
+    ck_assert_uint_eq(item_of(&m, "t").version, 2);
+    ck_assert_str_eq(value_of(&m, "t"), "kept");
+    expire_after(&m, 1000);
+    add = bound(add, 23, 60000);
+    ck_assert_int_eq(run(&m, &add, 1), OK);
+    ck_assert_uint_eq(m.result.results[0].left_ms, 4000);
+    ck_assert_int_eq(run(&m, &add, 1), ERR_OUT_OF_RANGE);
+    ck_assert_uint_eq(m.result.failed_left_ms, 4000);
+    ck_assert_uint_eq(expire_after(&m, 9000), 2);
+    machine_fini(&m);
+}
+
+TEST(only_granted_leases_count_toward_the_limit)
+{
+    struct machine m;
+    uint64_t keys, granted = 0;
+    machine_init(&m);
+    put_expiring(&m, 1000, 5000);
+    while (grant(&m, 10000 + granted)->err == OK)
+        granted++;
+    ck_assert_int_eq(m.result.err, ERR_TOO_LARGE);
+    ck_assert_uint_ge(granted, LEASES_MAX);
+    ck_assert_int_eq(attach(&m, "a", 21, 5000), OK);
+    ck_assert_uint_eq(statemachine_count_leases(m.sm, &keys), granted);
+    ck_assert_uint_eq(keys, 1001);
+    machine_fini(&m);
+}
+
+TEST(the_leases_of_many_deleted_keys_are_removed_by_later_entries)
+{
+    struct machine m;
+    struct lease lease;
+    machine_init(&m);
+    put_expiring(&m, 3000, 5000);
+    attach(&m, "other", 21, 6000);
+    m.part = 1000;
+    m.between = machine_flush_if_needed;
+    apply_one(&m, op_delete_prefix("k"));
+    ck_assert(statemachine_leases_need_entry(m.sm));
+    machine_flush(&m);
+    machine_crash(&m, 1);
+    expect_verified(&m);
+    set(&m, "k0", "permanent");
+    ck_assert_uint_eq(expire_after(&m, 5500), 0);
+    while (statemachine_leases_need_entry(m.sm))
+        ck_assert_uint_eq(expire_after(&m, 0), 0);
+    ck_assert_int_eq(statemachine_read_next_lease(m.sm, 21, &lease), ERR_NO_LEASE);
+    ck_assert_uint_eq(expire_after(&m, 1000), 1);
+    ck_assert_str_eq(value_of(&m, "k0"), "permanent");
+    expect_verified(&m);
+    machine_fini(&m);
+}
+
+/* The lost cluster may have renewed them. */
+TEST(after_a_recovery_all_leases_have_their_full_time_again)
 {
     struct machine m;
     machine_init(&m);
     grant(&m, 7);
-    raft_index last = statemachine_applied(m.sm);
-    grant(&m, 8);
-    machine_apply(&m, command_encode_lease_time(100, last));
-    machine_apply(&m, command_encode_lease_time(200, last + 1));
-    machine_flush(&m);
-    machine_crash(&m, 1);
-    ck_assert_uint_eq(statemachine_lease(m.sm, 7)->silent_since_ms, 100);
-    ck_assert_uint_eq(statemachine_lease(m.sm, 8)->silent_since_ms, 300);
-    machine_apply(&m, command_encode_jump(0)); /* the lost cluster may have renewed them */
-    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm, statemachine_applied_term(m.sm)),
-                      UINT64_MAX);
+    put_expiring(&m, 1000, 5000);
+    ck_assert_uint_eq(expire_after(&m, 4000), 0);
+    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm), 5000);
+    machine_apply(&m, command_encode_jump(0));
+    ck_assert_uint_eq(statemachine_silent_ttl_ms(m.sm), UINT64_MAX);
+    ck_assert_uint_eq(left_ms(&m, "k1"), 5000);
+    ck_assert_uint_eq(expire_after(&m, 5005), 0);
     expect_verified(&m);
+    for (int i = 0; i < 3; i++)
+        expire_after(&m, 1);
+    ck_assert_uint_eq(statemachine_keys(m.sm), 0);
+    expect_verified(&m);
+    machine_fini(&m);
+}
+
+TEST(a_restore_of_an_earlier_revision_gives_deleted_keys_own_leases_again)
+{
+    struct machine m;
+    uint64_t keys;
+    machine_init(&m);
+    put_expiring(&m, 3000, 5000);
+    attach(&m, "stays", 21, 9000);
+    struct restore_point point = { .revision = statemachine_revision(m.sm) };
+    attach(&m, "later", 22, 5000);
+    apply_one(&m, op_delete_prefix("k"));
+    point.latest.revision = statemachine_revision(m.sm);
+    for (bool done = false; !done;)
+        ck_assert_int_eq(statemachine_restore(m.sm, &point, &(uint64_t){ 999 }, &done), OK);
+    expect_verified(&m);
+    ck_assert_uint_eq(statemachine_count_leases(m.sm, &keys), 0);
+    ck_assert_uint_eq(keys, 3001);
+    ck_assert_uint_eq(left_ms(&m, "k0"), LEASE_TTL_UNKNOWN_MS);
+    ck_assert_uint_eq(left_ms(&m, "stays"), 9000);
     machine_fini(&m);
 }
 
@@ -171,7 +285,7 @@ TEST(a_failed_transaction_attaches_and_detaches_no_key)
     ck_assert_uint_eq(m.result.failed_op, 3);
     ck_assert_uint_eq(statemachine_digest(m.sm), digest);
     ck_assert_uint_eq(n_keys(&m, 7), 1);
-    ck_assert_ptr_null(statemachine_lease(m.sm, 31));
+    ck_assert_uint_eq(n_keys(&m, 31), UINT64_MAX);
     ck_assert_int_eq(run(&m, ops, 3), OK);
     ck_assert_uint_eq(n_keys(&m, 7), 1);
     ck_assert_uint_eq(n_keys(&m, 31), 1);

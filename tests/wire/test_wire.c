@@ -22,6 +22,7 @@ static void expect_record(const struct record *record)
     ck_assert_uint_eq(back.term, record->term);
     ck_assert_int_eq(back.kind, record->kind);
     ck_assert_uint_eq(back.time_ms, record->time_ms);
+    ck_assert_uint_eq(back.elapsed_ms, record->elapsed_ms);
     expect_slice(back.payload, record->payload);
     blob_unref(blob);
 }
@@ -32,9 +33,11 @@ TEST(records_round_trip)
     memset(large->data, 0xa5, large->size);
     expect_record(&(struct record){ 1, 1, RAFT_NOOP, 0, .payload = { NULL, 0 } });
     expect_record(&(struct record){ 1, 1, RAFT_DATA, 0, .payload = { NULL, 0 } });
-    expect_record(&(struct record){ 2, 3, RAFT_DATA, 4, .payload = slice_text("x") });
+    expect_record(
+        &(struct record){ 2, 3, RAFT_DATA, 4, .payload = slice_text("x"), .elapsed_ms = 5 });
     expect_record(&(struct record){ UINT64_MAX, UINT64_MAX, RAFT_DATA, UINT64_MAX,
-                                    .payload = blob_slice(large) });
+                                    .payload = blob_slice(large),
+                                    .elapsed_ms = RECORD_ELAPSED_MAX_MS });
     blob_unref(large);
 }
 
@@ -196,7 +199,7 @@ TEST(unused_fields_and_invalid_operands_are_refused)
         { .type = KV_SET, .key = a, .lease = 1, .ttl_ms = LEASE_TTL_MIN_MS - 1 },
         { .type = KV_ADD, .key = a, .keep_lease = true, .lease = 1 },
         { .type = KV_TOUCH, .key = a },
-        { .type = KV_TOUCH, .key = a, .ttl_ms = 5000, .lease = 1 },
+        { .type = KV_TOUCH, .key = a, .lease = 1 },
         { .type = KV_TOUCH, .scope = SCOPE_PREFIX, .key = a, .ttl_ms = 5000 },
         { .type = KV_SET, .key = a, .condition = CONDITION_EXISTS, .keep_value = true, .value = a },
         { .type = KV_SET, .key = a, .condition = CONDITION_EXISTS, .keep_lease = true, .lease = 1 },

@@ -131,7 +131,7 @@ class AsyncClient(BaseClient):
 
     async def touch(self, key: Data, ttl: float, *, if_revision: int | None = None,
                     idempotency_key: str | None = None) -> bool:
-        """Lets a key expire `ttl` seconds from now, without changing it. False: it was absent."""
+        """Lets a key expire `ttl` seconds from now, and keeps its value. False: it was absent."""
         query = {"key": key, "ttl": duration(ttl), "if_revision": if_revision}
         return await self._write_key("POST", "/touch", query, idempotency_key)
 

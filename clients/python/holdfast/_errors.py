@@ -34,6 +34,11 @@ class ConditionFailed(Error):
 class OutOfRange(Error):
     """A sum is beyond its bounds or beyond 64 bits, or a revision does not exist yet."""
 
+    @property
+    def ttl(self) -> float | None:
+        """The seconds until the counter expires, or None if it has no ttl of its own."""
+        return self.details["ttl_ms"] / 1000 if "ttl_ms" in self.details else None
+
 
 class Compacted(Error):
     """The revision is older than the history, which begins at `details["oldest_revision"]`."""

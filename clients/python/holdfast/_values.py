@@ -126,6 +126,7 @@ class Event:
     version: int
     previous: bytes | None
     lease: str | None = None  # of a key that expires
+    expired: bool = False  # deleted because its ttl or its lease ran out
 
     @property
     def text(self) -> str:
@@ -141,6 +142,7 @@ class PastChange:
     revision: int
     time: datetime | None  # None if it predates an import from etcd
     lease: str | None = None  # of a key that expires
+    expired: bool = False  # deleted because its ttl or its lease ran out
 
     @property
     def text(self) -> str:
@@ -179,6 +181,7 @@ class Result:
     lease: str | None = None  # get, pop: of a key that expires
     claim: str = ""  # pop with `to`: the key that it created,
     claim_revision: int = 0  # and its revision
+    ttl: float | None = None  # set, add, touch, get: seconds left, if the key has a ttl of its own
 
     @property
     def text(self) -> str:
@@ -210,13 +213,14 @@ def read_prefixes(page: Json) -> list[str]:
 def read_event(json: Json, revision: int) -> Event:
     return Event(json["type"], read_key(json), _bytes(json, "value") or b"",
                  json.get("revision", revision), json.get("create_revision", 0),
-                 json.get("version", 0), _bytes(json, "previous"), json.get("lease"))
+                 json.get("version", 0), _bytes(json, "previous"), json.get("lease"),
+                 json.get("expired", False))
 
 
 def read_past_change(json: Json) -> PastChange:
     time = datetime.fromisoformat(json["time"].replace("Z", "+00:00")) if "time" in json else None
     return PastChange(json["type"], read_key(json), _bytes(json, "value") or b"", json["revision"],
-                      time, json.get("lease"))
+                      time, json.get("lease"), json.get("expired", False))
 
 
 def read_reverted(json: Json) -> Reverted:
@@ -229,7 +233,7 @@ def _read_result(json: Json, revision: int) -> Result:
     return Result(json["type"], read_key(json), _bytes(json, "value"), json.get("revision", 0),
                   json.get("version", 0), json.get("deleted", 0), items, json.get("lease"),
                   read_key(json, "claim") if "claim_revision" in json else "",
-                  json.get("claim_revision", 0))
+                  json.get("claim_revision", 0), json["ttl_ms"] / 1000 if "ttl_ms" in json else None)
 
 
 def read_txn(json: Json) -> TxnResult:

@@ -44,7 +44,7 @@ def put(key: Data, value: Data, *, if_revision: int | None = None, ttl: Ttl = No
 
 
 def touch(key: Data, ttl: float, *, if_revision: int | None = None) -> Json:
-    """Restarts a key's time to live. If the key is absent, the request fails."""
+    """Restarts a key's time to live, or gives it one. If the key is absent, the request fails."""
     return _given(type="touch", ttl=duration(ttl), if_revision=if_revision) | member("key", key)
 
 
@@ -72,6 +72,7 @@ def add(key: Data, by: int = 1, *, min: int | None = None, max: int | None = Non
         ttl: Ttl = None, lease: str | None = None) -> Json:
     """Adds to a decimal 64-bit integer. An absent key counts as 0, and gets the `ttl` or `lease`.
 
+    A key that does not expire gets the `ttl` too.
     A sum below `min` or above `max` raises OutOfRange, and nothing is applied.
     """
     numbers = {name: str(number) for name, number in _given(by=by, min=min, max=max).items()}

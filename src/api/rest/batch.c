@@ -100,6 +100,8 @@ static void write_result(struct json *out, const struct kv_op *op, const struct 
     default:
         break;
     }
+    if (result->left_ms > 0)
+        json_u64(out, "ttl_ms", result->left_ms);
     json_close(out, '}');
 }
 

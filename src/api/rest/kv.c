@@ -254,7 +254,7 @@ void kv_put(struct call *call)
     op.ttl_ms = call->parameters.ttl_ms;
     op.keep_lease = call->parameters.keep_ttl;
     if (op.ttl_ms != 0)
-        op.lease = random_id();
+        op.lease = own_lease_id();
     if (!parameters_condition(call->http, &call->parameters, &op, &problem) ||
         !read_value(call, &tree, &op.value, &problem))
         call_fail(call, &problem);
@@ -271,6 +271,7 @@ void kv_touch(struct call *call)
     struct problem problem;
 
     call->key = op.key;
+    op.lease = own_lease_id();
     if (op.key.size == 0 || op.ttl_ms == 0)
         call_reject(call, ERR_BAD_REQUEST, "put both in the query: POST /touch?key=hello&ttl=30s",
                     "a touch needs a key and a time to live");

@@ -15,6 +15,7 @@
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/op.h>
 #include <holdfast/pattern.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
@@ -106,7 +107,11 @@ static void get_page(struct call *call)
         call_fail(call, &problem);
         return;
     }
-    call_list(call, &query, revision, on_listed);
+    struct op *op = call_prepare(call, OP_LIST);
+    op->list.query = query;
+    op->list.with_leases = true;
+    op->read.revision = revision;
+    call_submit_op(call, on_listed);
 }
 
 void list_get(struct call *call)

@@ -60,6 +60,8 @@ void watch_write_change(struct json *out, const struct kv_change *change, bool w
 {
     json_text(out, "type", change->deleted ? "delete" : "put");
     json_bytes(out, "key", change->item.key);
+    if (change->expired)
+        json_bool(out, "expired", true);
     if (!change->deleted) {
         if (with_value)
             json_bytes(out, "value", change->item.value);

@@ -106,7 +106,10 @@ static enum err write_state(void *arg, struct statemachine *sm, uint64_t revisio
         uint64_t work = UINT64_MAX;
         err = statemachine_list(sm, kv_view_at(revision), &query, &page, &work);
         for (size_t at = 0; err == OK && kv_page_next(&page.items, &at, &kv);) {
-            struct key_lease lease = statemachine_key_lease(sm, kv.lease);
+            struct key_lease lease;
+            err = statemachine_key_lease(sm, kv.lease, &lease);
+            if (err != OK)
+                break;
             export_write_item(writer, &(struct export_item){ kv.key, kv.value, lease.ttl_ms,
                                                              lease.single ? 0 : kv.lease });
         }

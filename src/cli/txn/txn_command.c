@@ -43,6 +43,8 @@ static void print_op(const struct holdfast_op_result *op, const struct holdfast_
     else
         printf("%s ", names[op->type]);
     client_print_bytes(op->kv.key, percent);
+    if (op->kv.left_ms > 0)
+        printf(" (%" PRIu64 " ms left)", op->kv.left_ms);
     switch (op->type) {
     case HOLDFAST_OP_SET:
     case HOLDFAST_OP_APPEND:

@@ -14,6 +14,7 @@
 #include "../modes.h"
 #include "../space/space.h"
 #include "flush_policy.h"
+#include "lease_clock.h"
 #include "log_writer.h"
 
 #include <holdfast/blob.h>
@@ -131,6 +132,7 @@ static bool apply_one(void *arg, raft_index index, struct slice bytes)
         publish_auth(node);
         node->stats.applied_entries++;
         applying->replay_bytes += bytes.size;
+        lease_clock_on_applied(node, &record);
         applying->fn(node, &record, &result);
     } else {
         node_wake(node);

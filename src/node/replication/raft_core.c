@@ -9,6 +9,7 @@
 #include "../modes.h"
 #include "../peers.h"
 #include "follower_pacing.h"
+#include "lease_clock.h"
 #include "log_writer.h"
 #include "outbox.h"
 #include "term_history.h"
@@ -31,6 +32,7 @@ struct core {
     /* The last term in which this node, as the new leader, told the Raft core which peers are
      * unreachable (report_silent_peers).  That is done once per term. */
     raft_term led_term;
+    raft_term appended_term; /* The last term in which this node has added entries to its log. */
     /* The time stamp on a leader's log entries is the monotonic clock plus `offset_ms`.  The offset
      * is corrected gradually, so that the stamps follow the wall clock without jumping.
      * `adjusted_ms` is the monotonic time of the last correction. */
@@ -55,6 +57,7 @@ void core_start(struct node *node, const struct raft_config *config, struct raft
     if (config->witness)
         boot->mark = load_mark(node);
     node->core = memory_new(sizeof *node->core);
+    lease_clock_start(node);
     node->raft = memory_new(raft_size());
     raft_init(node->raft, config, boot, node_now(node));
     node->term = boot->term;
@@ -126,6 +129,7 @@ static void encode_proposal(struct log_job *job, const struct op_list *ops, stru
         entry->owner = blob_ref(blob);
         at += entry->record.size;
         record.index++;
+        record.elapsed_ms = 0;
         entry++;
     }
     ASSERT(entry == job->entries + job->n);
@@ -172,6 +176,11 @@ static void add_entries(struct node *node, struct log_job *job, const struct sou
     };
     job->first = u->save.first;
     configs_truncate(node, job->first);
+    if (u->role == RAFT_LEADER)
+        record.elapsed_ms = lease_clock_take_elapsed(node, u->term != node->core->appended_term);
+    else
+        lease_clock_on_received(node);
+    node->core->appended_term = u->term;
     if (u->what & RAFT_SAVE_NOOP) {
         job->entries[0].owner = record_encode(&record);
         job->entries[0].record = blob_slice(job->entries[0].owner);
@@ -194,6 +203,7 @@ static void add_base(struct node *node, struct log_job *job, const struct source
     job->base = u->save.base;
     job->base_term = u->save.base_term;
     job->set_aside = source->set_aside;
+    lease_clock_on_received(node);
     snprintf(job->meta[0].key, META_KEY_MAX, "install");
     snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, job->base, job->base_term);
     job->n_meta = 1 + term_history_adopt(node, source->terms, job, &job->meta[1]);

@@ -1,5 +1,9 @@
-/* leases.c - renews and ends leases.  The leader decides when a lease expires, by its own monotonic
- * clock.
+/* leases.c - renews and ends leases, and proposes the expiry of keys that have their own time to
+ * live.
+ *
+ * A key's own lease has a replicated deadline, which the state machine compares with the lease
+ * clock. The leader only proposes a COMMAND_EXPIRE at the right time.  For the leases that clients
+ * have granted, the leader itself decides when they expire, by its monotonic clock.
  *
  * A client may rely on its lease for the full time to live, counted from when it *sent* its last
  * successful keepalive.  These rules ensure that a lease never ends earlier, even if the leader
@@ -8,7 +12,7 @@
  *   - The leader answers a keepalive only after a majority has confirmed that it still leads, as
  *     for a linearizable read.  So any later leader was elected after the keepalive was sent.
  *   - A new leader gives each lease its full time again, minus the time that the lease has
- *     certainly spent without a keepalive (see "the lease clock" below).
+ *     certainly spent without a keepalive (see "deadlines" below).
  *   - Once the leader has proposed an entry that ends a lease, it refuses keepalives for that
  *     lease, because the entry may be applied at any moment.
  *   - A new leader answers keepalives only after it has applied all entries of earlier terms,
@@ -23,6 +27,7 @@
 #include "leases.h"
 
 #include "../modes.h"
+#include "../replication/lease_clock.h"
 #include "../timeouts.h"
 #include "reads.h"
 #include "writes.h"
@@ -43,134 +48,35 @@
 
 #include <stdlib.h>
 
-/* ---- the lease clock
+/* ---- deadlines
  *
- * Keepalives are not logged, so a new leader cannot know how much of a lease's time is left. If it
+ * Keepalives are not logged, so a new leader cannot know how much of a lease's time is left.  If it
  * simply restarted every lease, frequent elections would keep an abandoned lease alive forever.
  *
- * The *lease clock* is a counter of milliseconds in the replicated state. While some lease has not
- * been renewed in the current term, the leader regularly logs for how long it has led, which
- * advances the clock. Each such lease records the clock's value once, and is then called *timed*. A
- * new leader subtracts that value from the clock, and so knows for how long the lease has certainly
- * had no keepalive. The first keepalive in a term is answered only after a log entry has erased the
- * lease's recorded value.
+ * So a lease records the lease clock (lease_clock.h) when it is granted, and at the first entry of
+ * a term after the one in which it was last renewed.  The lease is then called *timed*.  A new
+ * leader subtracts the recorded value from the clock, and so knows for how long the lease has
+ * certainly had no keepalive.  The first keepalive in a term is answered only after a log entry has
+ * erased that value.
  *
  * docs/internals/REQUESTS.md, "Leases", shows why no lease ends early, and how late it may end. */
 
-enum {
-    INTERVAL_MIN_MS = 20,
-    /* The leader regularly writes the elapsed time into the Raft log.  The interval is the shortest
-     * time to live of any lease, divided by this number.  A new leader does not know how much time
-     * has passed since the last of these entries, so an election can delay the end of a lease by
-     * that time. */
-    INTERVAL_PART = 20,
-};
-
-struct lease_clock {
-    /* The last term in which this node, as the leader, has applied all entries of earlier terms. */
-    raft_term term;
-    /* The value that the replicated lease clock had at the start of `term`.  The lease clock counts
-     * the total time during which the cluster has had a leader. */
-    uint64_t inherited_ms;
-    /* The lease clock is the total time for which the cluster has had a leader.  The leader
-     * advances it by regularly proposing a log entry with the elapsed time.  The next such entry
-     * covers the time since `counted_ms`.  While no lease needs the clock, `counted_ms` advances
-     * without an entry. */
-    uint64_t counted_ms;
-    /* True if there may be a lease that was granted in an earlier term and has had no keepalive in
-     * this term. */
-    bool has_inherited;
-};
-
-static bool is_running(const struct node *node)
-{
-    return node->role == RAFT_LEADER && node->lease_clock->term == node->term;
-}
-
-/* Returns how long, at least, the lease had already gone without a keepalive when this node became
- * leader.  Returns 0 if that is unknown. */
-static uint64_t lease_clock_silence_ms(const struct node *node, const struct lease *lease)
-{
-    bool is_known = is_running(node) && lease->renewal == LEASE_TIMED;
-    return is_known ? excess(node->lease_clock->inherited_ms, lease->silent_since_ms) : 0;
-}
-
-/* Returns when the leader must propose the next log entry that advances the lease clock, or
- * UINT64_MAX if no lease needs such an entry. */
-static uint64_t lease_clock_deadline(const struct node *node)
-{
-    const struct lease_clock *clock = node->lease_clock;
-    uint64_t span_ms = statemachine_silent_ttl_ms(node->sm, node->term);
-    if (!is_running(node) || !modes_can_begin_own_work(node) || span_ms == UINT64_MAX)
-        return UINT64_MAX;
-    /* At intervals, the leader records in the log how much time has passed, so that the next leader
-     * can continue the leases' countdowns.  The time since the last record is lost at an election.
-     * If every term were shorter than the interval, nothing would be recorded, and leases from
-     * earlier terms would never expire.  So while such leases may exist, also limit the interval to
-     * a fraction of this term's length so far. */
-    if (clock->has_inherited)
-        span_ms = min_u64(span_ms, clock->counted_ms - node->led_since_ms);
-    return clock->counted_ms + max_u64(span_ms / INTERVAL_PART, INTERVAL_MIN_MS);
-}
-
-/* On the leader, proposes an entry that advances the lease clock, if such an entry is due.  The
- * lease clock is a replicated counter of elapsed time, from which a new leader learns how long a
- * lease has gone without a keepalive.  Returns false if the leader has not yet applied all entries
- * of earlier terms. */
-static bool lease_clock_run(struct node *node)
-{
-    struct lease_clock *clock = node->lease_clock;
-    raft_index last = raft_last_index(node->raft);
-    /* Read `last` first and the time second.  The command below starts the countdown of all leases
-     * that were granted up to entry `last`.  In this order, all of them were requested before
-     * `now_ms`, so no countdown starts too early. */
-    uint64_t now_ms = node_now(node);
-    if (node->led_term != node->term) {
-        node->led_term = node->term;
-        node->led_since_ms = now_ms;
-        node->led_index = last;
-    }
-    if (statemachine_applied_term(node->sm) != node->term)
-        return false;
-    if (clock->term != node->term)
-        *clock = (struct lease_clock){ .term = node->term,
-                                       .inherited_ms = statemachine_lease_clock(node->sm),
-                                       .counted_ms = node->led_since_ms,
-                                       .has_inherited = true };
-    uint64_t deadline_ms = lease_clock_deadline(node);
-    if (deadline_ms == UINT64_MAX) {
-        clock->has_inherited = false;
-        clock->counted_ms = now_ms;
-    } else if (now_ms >= deadline_ms) {
-        struct blob *command = command_encode_lease_time(now_ms - clock->counted_ms, last);
-        clock->counted_ms = now_ms;
-        writes_submit_own(node, command, now_ms + node_retry_ms(node), NULL, NULL);
-    }
-    return true;
-}
-
-/* ---- deadlines */
-
-/* The clocks of the leader and a client may differ in speed by up to 1/DRIFT.  So each lease's time
- * to live is extended by that fraction. */
-enum { DRIFT = 1000 };
-
 static uint64_t full_ms(const struct lease *lease)
 {
-    return lease->info.ttl_ms + lease->info.ttl_ms / DRIFT + 1;
+    return lease_full_ms(lease->info.ttl_ms);
 }
 
-/* Returns the time at which the lease expires unless it is renewed. */
+/* Returns the time at which a granted lease expires unless it is renewed. */
 static uint64_t leases_due_ms(const struct node *node, const struct lease *lease, uint64_t now_ms)
 {
     if (lease->term == node->term)
         return lease->due_ms;
-    if (lease->renewal == node->term || node->led_term != node->term ||
-        lease->info.granted > node->led_index)
-        /* The lease was granted or renewed in this term, or this node has not yet started the lease
-         * timers for this term.  So the lease gets its full time to live from now. */
+    if (lease->renewal != LEASE_TIMED || lease->info.granted > node->led_index ||
+        statemachine_applied_term(node->sm) != node->term)
         return now_ms + full_ms(lease);
-    return node->led_since_ms + excess(full_ms(lease), lease_clock_silence_ms(node, lease));
+    uint64_t clock_ms =
+        lease->silent_since_ms + full_ms(lease) + statemachine_election_ms(node->sm);
+    return min_u64(lease_clock_reaches(node, clock_ms), node->led_since_ms + full_ms(lease));
 }
 
 /* ---- keepalives */
@@ -196,6 +102,25 @@ void leases_decode_keepalive(struct op *op)
     op->keepalive.remaining_ms = op->err == OK ? result->results->remaining_ms : 0;
 }
 
+/* Serves a keepalive for a key's own lease, except for the renewal itself, which needs a log entry.
+ */
+static enum err check_own_lease(struct node *node, const struct command *command,
+                                struct kv_result *result)
+{
+    struct lease lease;
+    enum err err = statemachine_read_lease(node->sm, command->lease.id, &lease);
+    if (err == OK && !command->readonly)
+        err = statemachine_authorize_lease(node->sm, lease.info.id, command->as, ACCESS_WRITE,
+                                           &(uint64_t){ 0 });
+    if (err != OK)
+        return err;
+    uint64_t passed_ms = excess(lease_clock_at(node, node_now(node)), lease.silent_since_ms);
+    result->type = KV_SET;
+    result->ttl_ms = lease.info.ttl_ms;
+    result->remaining_ms = excess(lease.info.ttl_ms, command->readonly ? passed_ms : 0);
+    return OK;
+}
+
 static enum err renew(struct node *node, const struct command *command, struct kv_result *result)
 {
     uint64_t now_ms = node_now(node);
@@ -206,10 +131,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
         return ERR_UNAUTHENTICATED;
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL)
-        return ERR_NO_LEASE;
+        return check_own_lease(node, command, result);
     /* A keepalive cannot renew a lease once the leader has proposed to end that lease.  Nor can it
-     * renew a `single` lease, which a put with a time to live has created for one key.  Only a
-     * write to that key renews a `single` lease. */
+     * renew a placeholder, whose real lease has ended. */
     if (!command->readonly && (ends || lease->info.single))
         return ERR_NO_LEASE;
     if (!command->readonly) {
@@ -248,35 +172,57 @@ void leases_take_keepalives(struct node *node)
         submit_keepalive(node, op);
 }
 
-/* Holds the first keepalive that a lease gets in a term.  The leader answers that keepalive only
- * after it has recorded the renewal in the log with a COMMAND_RENEW_LEASE. */
-struct first_keepalive {
+static void answer_keepalive(struct node *node, struct op *op, struct kv_result *renewed)
+{
+    const struct command_result result = { .revision = statemachine_revision(node->sm),
+                                           .n = 1,
+                                           .results = renewed };
+    if (op->err == OK) {
+        op->outcome = OUTCOME_APPLIED;
+        op_set_write_result(op, &result);
+    }
+    node->complete(node, op);
+}
+
+/* Holds a keepalive that the leader may answer only after a COMMAND_RENEW_LEASE is applied.  That
+ * is the first keepalive that a granted lease gets in a term, and every keepalive for an own lease.
+ */
+struct logged_keepalive {
     struct node *node;
     struct op *op;
+    uint64_t id;
+    bool is_own;
 };
 
 static void on_renewal_logged(struct op *logged)
 {
-    const struct first_keepalive *waiting = logged->user;
-    struct node *node = waiting->node;
-    struct op *op = waiting->op;
+    const struct logged_keepalive waiting = *(struct logged_keepalive *)logged->user;
+    struct node *node = waiting.node;
     free(logged->user);
-    if (logged->err == OK || logged->err == ERR_NO_LEASE)
-        submit_keepalive(node, op);
-    else
-        node_complete(node, op, logged->err);
+    if (logged->err == OK && waiting.is_own) {
+        /* Read the time to live again, because a touch may have changed it before the renewal. */
+        const struct command query = { .lease.id = waiting.id, .readonly = true };
+        struct kv_result renewed = { 0 };
+        waiting.op->err = check_own_lease(node, &query, &renewed);
+        answer_keepalive(node, waiting.op, &renewed);
+    } else if (!waiting.is_own && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
+        submit_keepalive(node, waiting.op);
+    } else {
+        node_complete(node, waiting.op, logged->err);
+    }
     internal_op_done(logged);
 }
 
-/* If `op` is the first keepalive for the lease `id` in this Raft term, proposes a log entry that
- * records the renewal, and returns true.  `op` is submitted again once that entry is applied.
- * Returns false if this term has already recorded a renewal of the lease. */
+/* Proposes a log entry that records the keepalive `op` for the lease `id`, and returns true.  `op`
+ * continues once that entry is applied.  Returns false if no entry is needed, because `id` is a
+ * granted lease whose renewal this term has already recorded. */
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
-    if (statemachine_lease(node->sm, id)->renewal == node->term)
+    const struct lease *granted = statemachine_lease(node->sm, id);
+    if (granted != NULL && granted->renewal == node->term)
         return false;
-    struct first_keepalive *waiting = memory_new(sizeof *waiting);
-    *waiting = (struct first_keepalive){ node, op };
+    struct logged_keepalive *waiting = memory_new(sizeof *waiting);
+    *waiting = (struct logged_keepalive){ node, op, id, granted == NULL };
     writes_submit_own(node, command_encode_renew_lease(id), op->deadline_ms, on_renewal_logged,
                       waiting);
     return true;
@@ -286,9 +232,6 @@ bool leases_confirmed(struct node *node, struct op *op)
 {
     struct kv_result renewed = { 0 };
     struct command command;
-    struct command_result result = { .revision = statemachine_revision(node->sm),
-                                     .n = 1,
-                                     .results = &renewed };
     if (!op_is_write(op) || op->write.confirming_term == 0)
         return false;
     if (op->write.confirming_term != node->term && node->role == RAFT_LEADER) {
@@ -305,11 +248,7 @@ bool leases_confirmed(struct node *node, struct op *op)
     op->err = is_valid ? renew(node, &command, &renewed) : ERR_BAD_REQUEST;
     if (op->err == OK && !command.readonly && log_renewal(node, op, command.lease.id))
         return true;
-    if (op->err == OK) {
-        op->outcome = OUTCOME_APPLIED;
-        op_set_write_result(op, &result);
-    }
-    node->complete(node, op);
+    answer_keepalive(node, op, &renewed);
     return true;
 }
 
@@ -333,11 +272,17 @@ struct expiry {
     raft_index entry;
     uint64_t since_ms;  /* When this node began to apply `entry`. */
     uint64_t resume_ms; /* No lease expires before this time. */
+
+    /* The last term in which this node, as the leader, has found that nothing from an earlier term
+     * is counting down on the lease clock. */
+    raft_term settled_term;
+    /* The leader proposes no COMMAND_EXPIRE before this time.  It is UINT64_MAX while one is
+     * pending. */
+    uint64_t next_command_ms;
 };
 
 void leases_start(struct node *node)
 {
-    node->lease_clock = memory_new(sizeof *node->lease_clock);
     node->expiry = memory_new(sizeof *node->expiry);
 }
 
@@ -375,17 +320,114 @@ static uint64_t visit_ms(const struct node *node, const struct lease *lease)
     return lease->term == node->term ? lease->due_ms : 0;
 }
 
+/* ---- COMMAND_EXPIRE, which deletes the keys that are due, and records the time in an idle log
+ *
+ * The time between a leader's last entry and the next election can be lost.  It does not count
+ * against granted leases, and if the next leader has restarted, it is not on the lease clock at
+ * all.  Leases then end later by as much.  To bound that loss, the leader does not let the log stay
+ * idle for long while a lease is counting down. */
+
+enum {
+    /* Keys that fall due within this time share a COMMAND_EXPIRE.  Otherwise a steady stream of
+     * writes with a time to live would cause a second stream of as many entries. */
+    COMMAND_INTERVAL_MIN_MS = 20,
+    /* The log may be idle for the shortest countdown divided by IDLE_PART, and always for
+     * IDLE_MIN_MS. So a client that renews its key every second causes no further entries. */
+    IDLE_PART = 8,
+    IDLE_MIN_MS = 2000,
+    /* If leases of earlier terms are counting down, the log may be idle only for the length of the
+     * term so far, divided by this number.  Otherwise no time would be recorded if all terms were
+     * short. */
+    TERM_PART = 20,
+};
+
+/* Returns the shortest period whose end depends on the lease clock, or UINT64_MAX if there is none.
+ */
+static uint64_t shortest_countdown_ms(const struct node *node)
+{
+    uint64_t next_ms = statemachine_next_key_expiry(node->sm);
+    uint64_t own_ms =
+        next_ms != UINT64_MAX ? excess(next_ms, statemachine_lease_clock(node->sm)) : UINT64_MAX;
+    return min_u64(own_ms, statemachine_silent_ttl_ms(node->sm));
+}
+
+/* Returns when the log will have been idle for too long, or UINT64_MAX if it may stay idle. */
+static uint64_t idle_deadline(const struct node *node)
+{
+    uint64_t countdown_ms = shortest_countdown_ms(node);
+    uint64_t last_entry_ms = lease_clock_last_entry_ms(node);
+    uint64_t idle_ms = max_u64(countdown_ms / IDLE_PART, IDLE_MIN_MS);
+    if (countdown_ms == UINT64_MAX)
+        return UINT64_MAX;
+    if (node->expiry->settled_term != node->term)
+        idle_ms = min_u64(idle_ms, (last_entry_ms - node->led_since_ms) / TERM_PART);
+    return last_entry_ms + max_u64(idle_ms, COMMAND_INTERVAL_MIN_MS);
+}
+
+/* Returns when the first key's own time to live may run out, or UINT64_MAX. */
+static uint64_t first_key_deadline(const struct node *node)
+{
+    uint64_t next_ms = statemachine_next_key_expiry(node->sm);
+    return next_ms != UINT64_MAX ? lease_clock_reaches(node, next_ms) : UINT64_MAX;
+}
+
+static uint64_t command_deadline(const struct node *node)
+{
+    uint64_t due_ms = statemachine_leases_need_entry(node->sm)
+                          ? 0
+                          : min_u64(first_key_deadline(node), idle_deadline(node));
+    return max_u64(due_ms, node->expiry->next_command_ms);
+}
+
+static void on_expire_done(struct op *op)
+{
+    struct node *node = op->user;
+    bool has_backlog = op->err == OK && (statemachine_leases_need_entry(node->sm) ||
+                                         statemachine_next_key_expiry(node->sm) <=
+                                             statemachine_lease_clock(node->sm));
+    node->expiry->next_command_ms = has_backlog ? 0 : node_now(node) + COMMAND_INTERVAL_MIN_MS;
+    if (op->err == OK)
+        node->stats.leases_expired += op->write.result->results[0].deleted;
+    internal_op_done(op);
+}
+
+static void propose_command_if_due(struct node *node, uint64_t now_ms)
+{
+    if (shortest_countdown_ms(node) == UINT64_MAX)
+        node->expiry->settled_term = node->term;
+    if (now_ms < command_deadline(node))
+        return;
+    /* The key that was due first may have been deleted or renewed since.  If the state cannot be
+     * read, propose the command anyway: applying it reports the damage. */
+    if (now_ms >= first_key_deadline(node) &&
+        statemachine_find_next_key_expiry(node->sm, &node->work) == OK &&
+        now_ms < command_deadline(node))
+        return;
+    node->expiry->next_command_ms = UINT64_MAX;
+    writes_submit_own(node, command_encode_expire(), now_ms + node_retry_ms(node), on_expire_done,
+                      node);
+}
+
+/* ---- work per loop iteration */
+
+/* Returns true if this node is the leader, and has applied all entries of earlier terms. */
+static bool may_expire(const struct node *node)
+{
+    return node->role == RAFT_LEADER && modes_can_begin_own_work(node) &&
+           statemachine_applied_term(node->sm) == node->term &&
+           !statemachine_is_importing(node->sm);
+}
+
 void leases_run(struct node *node)
 {
     uint64_t now_ms = node->now_ms;
-    struct lease *lease = statemachine_first_due(node->sm);
-    bool suspended = is_suspended(node, now_ms);
-    if (node->role != RAFT_LEADER || !modes_can_begin_own_work(node) ||
-        statemachine_is_importing(node->sm) || !lease_clock_run(node) || suspended)
+    if (is_suspended(node, now_ms) || !may_expire(node))
         return;
-    for (; lease != NULL && visit_ms(node, lease) <= now_ms;
+    propose_command_if_due(node, now_ms);
+    for (struct lease *lease = statemachine_first_due(node->sm);
+         lease != NULL && visit_ms(node, lease) <= now_ms;
          lease = statemachine_first_due(node->sm)) {
-        uint64_t due = leases_due_ms(node, lease, now_ms);
+        uint64_t due = leases_due_ms(node, lease, node_now(node));
         if (!node_spend(node, due > now_ms ? WORK_CHECK : WORK_EXPIRY))
             return;
         if (due > now_ms)
@@ -397,10 +439,10 @@ void leases_run(struct node *node)
 
 uint64_t leases_deadline(const struct node *node)
 {
-    const struct lease *first = statemachine_first_due(node->sm);
-    if (first == NULL || node->role != RAFT_LEADER || !modes_can_begin_own_work(node) ||
-        statemachine_applied_term(node->sm) != node->term || statemachine_is_importing(node->sm))
+    if (!may_expire(node))
         return UINT64_MAX;
-    return min_u64(max_u64(visit_ms(node, first), node->expiry->resume_ms),
-                   lease_clock_deadline(node));
+    const struct lease *first = statemachine_first_due(node->sm);
+    uint64_t due_ms =
+        min_u64(first != NULL ? visit_ms(node, first) : UINT64_MAX, command_deadline(node));
+    return max_u64(due_ms, node->expiry->resume_ms);
 }

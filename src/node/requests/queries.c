@@ -13,6 +13,7 @@
  *     time on them, and queues the remaining ones like large reads. */
 #include "queries.h"
 
+#include "../replication/lease_clock.h"
 #include "../snapshot/backup_entries.h"
 #include "access.h"
 #include "history_retention.h"
@@ -34,6 +35,7 @@
 enum {
     LARGE_VALUE = 64 * 1024,
     WORK_NEXT_LEASE = 2,
+    WORK_READ_LEASE = 16,
     PAST_LOOKUPS_WORK_MAX = WORK_PER_ITERATION / 4,
     /* If a get needs a disk page that is not cached, the page is fetched in the background and the
      * get is retried.  The page may be evicted again before the retry.  After this many attempts,
@@ -136,6 +138,8 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     node->state->no_wait = work == NULL && op->read.page_waits < PAGE_WAITS_MAX;
     *err = statemachine_get(node->sm, op->read.view, get->key,
                             work != NULL ? SIZE_MAX : LARGE_VALUE, &get->item, &get->buffer);
+    if (*err == OK)
+        *err = statemachine_key_lease(node->sm, get->item.lease, &get->lease);
     node->state->no_wait = false;
     if (reads_past)
         charge_past_lookup(node, work, work_before);
@@ -143,28 +147,39 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
         /* The get needs a page that is not cached, and the store is fetching it from disk.  The
          * read will restart later at a new revision.  Clear its current revision, so that the node
          * need not retain that revision meanwhile. */
+        blob_unref(get->buffer);
+        get->buffer = NULL;
         op->read.view.revision = 0;
         op->read.awaited_pages = node->state->pages_requested;
         op->read.page_waits++;
         return false;
     }
     get->item.key = slice_of(NULL, 0);
-    get->lease = statemachine_key_lease(node->sm, *err == OK ? get->item.lease : 0);
     if (work != NULL)
         *work = 0;
     return *err != OK || get->buffer != NULL;
 }
 
-static void add_leases(struct node *node, struct list_op *list)
+/* Describes the lease of each key in the page.  A key's own lease must be read from the store, so
+ * the function may pause.  Returns true when it has finished or failed. */
+static bool add_leases(struct node *node, struct list_op *list, uint64_t *work, enum err *err)
 {
     struct kv_item item;
-    for (size_t at = 0, i = 0; kv_page_next(&list->page.items, &at, &item); i++) {
+    statemachine_begin_batch(node->sm);
+    while (*err == OK && kv_page_next(&list->page.items, &list->leases_at, &item)) {
+        uint32_t i = list->n_leases++;
+        uint64_t waited_us = node->state->waited_us;
         if (item.lease == 0)
             continue;
         if (list->leases == NULL)
             list->leases = memory_new_array(list->page.n, sizeof *list->leases);
-        list->leases[i] = statemachine_key_lease(node->sm, item.lease);
+        *err = statemachine_key_lease(node->sm, item.lease, &list->leases[i]);
+        *work = excess(*work, WORK_READ_LEASE + WORK_PER_US * (node->state->waited_us - waited_us));
+        if (*work == 0)
+            break;
     }
+    statemachine_end_batch(node->sm);
+    return *err != OK || list->leases_at == list->page.items.size;
 }
 
 static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err)
@@ -178,10 +193,10 @@ static bool list(struct node *node, struct op *op, uint64_t *work, enum err *err
         statemachine_identify(node->sm, &op->credential, &identity);
         query.reader = &identity.rights;
     }
-    *err = statemachine_list(node->sm, op->read.view, &query, &op->list.page, work);
-    if (*err == OK && op->list.page.complete)
-        add_leases(node, &op->list);
-    return *err != OK || op->list.page.complete;
+    if (!op->list.page.complete)
+        *err = statemachine_list(node->sm, op->read.view, &query, &op->list.page, work);
+    return *err != OK || (op->list.page.complete &&
+                          (!op->list.with_leases || add_leases(node, &op->list, work, err)));
 }
 
 static bool read_keys(struct node *node, struct op *op, uint64_t *work, enum err *err)
@@ -220,6 +235,7 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
     bool done;
     if (op->write.run == NULL)
         op->write.run = program_run_new();
+    program_run_set_lease_clock(op->write.run, lease_clock_at(node, node->now_ms));
     *err = statemachine_query(node->sm, op->write.run, blob_slice(op->write.command), work, &result,
                               &done);
     if (*err == OK && !done) {
@@ -246,11 +262,15 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct lease_get_op *get = &op->lease;
-    const struct lease *lease = statemachine_lease(node->sm, get->id);
-    get->found = lease != NULL;
-    if (!get->found || work == NULL)
-        return !get->found;
-    get->entry = (struct lease_entry){ lease->info, lease->n_keys };
+    struct lease lease;
+    if (work == NULL)
+        return false;
+    enum err found = statemachine_read_lease(node->sm, get->id, &lease);
+    get->found = found == OK;
+    *err = found == ERR_NO_LEASE ? OK : found;
+    if (!get->found)
+        return true;
+    get->entry = (struct lease_entry){ lease.info, lease.n_keys };
     *err = statemachine_lease_keys(node->sm, get->id,
                                    get->after != NULL ? blob_slice(get->after) : slice_of(NULL, 0),
                                    &get->keys, work);

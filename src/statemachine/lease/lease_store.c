@@ -3,16 +3,18 @@
  *   table              key          value
  *   TABLE_LEASES       <id>         time to live, owner, log index of the grant, number of keys,
  *                                   last renewal
- *   TABLE_LEASES       0            the clock for lease expiry (statemachine_lease_clock)
+ *   TABLE_LEASES       0            statemachine_lease_clock and statemachine_election_ms
  *   TABLE_LEASE_KEYS   <id><key>    empty; the row says that the key is bound to the lease
  *
- * A key's own row in TABLE_KEYS also names its lease.  All leases are kept in memory as well.
- * Their keys are not, so a lease may have any number of keys.
+ * A key's row in TABLE_KEYS also names its lease.  The leases that clients have granted are kept in
+ * memory as well.  Their keys are not, so a lease may have any number of keys.
  *
- * A put with a time to live creates a lease for that key alone, called a *single* lease.  When the
- * key is deleted or gets another lease, the single lease becomes *unused*.  An unused lease is
- * removed only after the whole log entry is applied, because rolling back the entry would need the
- * lease again. */
+ * A put with a time to live creates an *own lease* for that key alone.  own_leases.c stores those
+ * only on disk.  They have rows in TABLE_LEASE_KEYS like the others.
+ *
+ * An import or a restore may meet a key whose lease is unknown.  The key then gets a *placeholder*:
+ * a lease in memory that is marked `single`.  A placeholder without keys is *unused*, and is
+ * removed after the log entry. */
 #include "lease_store.h"
 
 #include "../auth/auth_store.h"
@@ -21,8 +23,11 @@
 #include "../mvcc/rows.h"
 #include "../mvcc/tables.h"
 #include "../mvcc/tombstones.h"
+#include "../mvcc/versions.h"
 #include "../mvcc/work.h"
+#include "../mvcc/write_buffer.h"
 #include "../statemachine_private.h"
+#include "own_leases.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
@@ -34,6 +39,7 @@
 #include <holdfast/permission_checks.h>
 #include <holdfast/raft.h>
 #include <holdfast/state_store.h>
+#include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_members.h>
 
@@ -55,19 +61,28 @@ struct leases {
     struct leases_by_id all;
     struct leases_by_due due;
     /* All leases, sorted by `lease.renewal` (statemachine_leases.h).  The leases with LEASE_TIMED
-     * come first, and those with LEASE_NEW last.  The others are ordered by the last Raft term in
+     * come first.  The others are ordered by the last Raft term in
      * which they may have had a keepalive. */
     struct leases_by_renewal by_renewal;
     struct unused_leases unused;
-    uint64_t clock_ms;
-    uint32_t n, n_new;
+    uint64_t clock_ms, election_ms;
+    uint32_t n;
     struct budget budget;
     uint64_t n_keys;
+    struct own_leases own;
+    enum err store_error;  /* What leases_store_error returns. */
+    uint64_t converted_id; /* The last lease that leases_convert_placeholders has examined. */
 };
 
-/* One COMMAND_LEASE_TIME updates at most this many leases, so that applying it takes little
- * time. */
-enum { TIMED_PER_ENTRY = 4096 };
+/* These limits keep the time for one log entry short.  All nodes must use the same numbers. */
+enum {
+    TIMED_PER_ENTRY = 4096, /* The most leases that one entry makes LEASE_TIMED. */
+    REMOVED_PER_ENTRY =
+        512, /* The most unused own leases that an entry without operations removes. */
+    /* A COMMAND_EXPIRE stops after this many keys, or once its keys have this many bytes. */
+    EXPIRED_PER_ENTRY = 512,
+    EXPIRED_BYTES_PER_ENTRY = 64 * 1024,
+};
 
 static int compare_ids(const struct stored_lease *a, const struct stored_lease *b)
 {
@@ -83,12 +98,12 @@ static int compare_due(const struct stored_lease *a, const struct stored_lease *
 }
 
 /* Orders leases by the field `renewal`.  Leases whose `renewal` is LEASE_TIMED are ordered among
- * themselves by their time to live, shortest first, and so are those with LEASE_NEW.  That lets
- * shortest_ttl_ms find the minimum of either group with one search. */
+ * themselves by their time to live, shortest first.  So
+ * statemachine_silent_ttl_ms finds the minimum with one search. */
 static int compare_renewals(const struct stored_lease *a, const struct stored_lease *b)
 {
     uint64_t one = a->lease.renewal, other = b->lease.renewal;
-    if (one == other && (one == LEASE_TIMED || one == LEASE_NEW)) {
+    if (one == other && one == LEASE_TIMED) {
         one = a->lease.info.ttl_ms;
         other = b->lease.info.ttl_ms;
     }
@@ -104,6 +119,8 @@ RB_GENERATE_INTERNAL(leases_by_renewal, stored_lease, by_renewal, compare_renewa
 RB_GENERATE_INTERNAL(unused_leases, stored_lease, unused, compare_ids, OWN)
 
 /* ---- rows */
+
+enum { CLOCK_ROW_MAX = 16 };
 
 /* Builds the key of a row in `out`, from a lease's id followed by `key`.  `out` must have room for
  * LEASE_ID_SIZE + key.size bytes. */
@@ -179,8 +196,6 @@ static void keep(struct leases *leases, const struct lease *lease)
     if (is_unused(stored))
         RB_INSERT(unused_leases, &leases->unused, stored);
     leases->n++;
-    if (lease->renewal == LEASE_NEW)
-        leases->n_new++;
     leases->n_keys += lease->n_keys;
     budget_add(&leases->budget, CLIENT_IDENTITY | lease->info.owner, 1);
 }
@@ -188,8 +203,6 @@ static void keep(struct leases *leases, const struct lease *lease)
 static void forget(struct leases *leases, struct stored_lease *stored)
 {
     leases->n--;
-    if (stored->lease.renewal == LEASE_NEW)
-        leases->n_new--;
     leases->n_keys -= stored->lease.n_keys;
     budget_add(&leases->budget, CLIENT_IDENTITY | stored->lease.info.owner, -1);
     RB_REMOVE(leases_by_id, &leases->all, stored);
@@ -202,11 +215,19 @@ static void forget(struct leases *leases, struct stored_lease *stored)
 
 /* ---- changing a lease both in memory and in its table */
 
+/* Returns the time of the current entry, on the clock by which granted leases count down. */
+static uint64_t granted_clock_ms(const struct statemachine *sm)
+{
+    return sm->entry_clock_ms - sm->entry_election_ms;
+}
+
 /* Creates the lease that the current log entry grants.  Returns ERR_TOO_LARGE if the cluster has
  * reached LEASES_MAX leases, and the lease's owner already holds its fair share of them. */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
-    struct lease lease = { .info = *info, .renewal = LEASE_NEW };
+    struct lease lease = { .info = *info,
+                           .renewal = LEASE_TIMED,
+                           .silent_since_ms = granted_clock_ms(sm) };
     lease.info.granted = sm->applied + 1;
     if (!budget_allows(&sm->leases->budget, CLIENT_IDENTITY | info->owner, 1))
         return ERR_TOO_LARGE;
@@ -247,15 +268,34 @@ static void set_placeholder(struct statemachine *sm, uint64_t id, raft_term term
     replace(sm, &info, term);
 }
 
-/* Binds `key` to lease `id` if `change` is 1, or unbinds it if `change` is -1. */
-static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int change)
+/* Adds the row that binds `key` to lease `id` if `change` is 1, or deletes it if `change` is -1. */
+static void save_binding(struct statemachine *sm, uint64_t id, struct slice key, int change)
 {
     unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
     const struct slice empty = slice_of("", 0);
+    tables_replace(&sm->mvcc.tables, TABLE_LEASE_KEYS, row_key(id, key, buf),
+                   change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
+}
+
+/* Like save_binding, for an own lease.  The bindings of own leases are in the same order as the
+ * leases, so neighbouring leases also have neighbouring bindings.  Call it before the lease's rows
+ * are changed. */
+static void save_own_binding(struct statemachine *sm, uint64_t id, struct slice key, int change)
+{
+    struct write_buffer *open = &sm->mvcc.tables.open;
+    bool wrote_adjacent_keys = open->writes_adjacent_keys;
+    open->writes_adjacent_keys = own_leases_is_near_last(&sm->leases->own, id);
+    save_binding(sm, id, key, change);
+    open->writes_adjacent_keys = wrote_adjacent_keys;
+}
+
+/* Binds `key` to the lease `id` in memory if `change` is 1, or unbinds it if `change` is -1.
+ * Returns false, and does nothing, if that lease is not in memory. */
+static bool bind_key(struct statemachine *sm, uint64_t id, struct slice key, int change)
+{
     struct stored_lease *stored = find(sm, id);
-    /* A key can name a lease that does not exist only if the stored state was tampered with. */
     if (stored == NULL)
-        return;
+        return false;
     const struct lease before = stored->lease;
     if (is_unused(stored))
         RB_REMOVE(unused_leases, &sm->leases->unused, stored);
@@ -264,8 +304,28 @@ static void bind_key(struct statemachine *sm, uint64_t id, struct slice key, int
     if (is_unused(stored))
         RB_INSERT(unused_leases, &sm->leases->unused, stored);
     save(sm, &before, &stored->lease);
-    tables_replace(&sm->mvcc.tables, TABLE_LEASE_KEYS, row_key(id, key, buf),
-                   change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
+    save_binding(sm, id, key, change);
+    return true;
+}
+
+static void note_store_error(struct statemachine *sm, enum err err)
+{
+    if (sm->leases->store_error == OK && is_store_error(err))
+        sm->leases->store_error = err;
+}
+
+enum err leases_store_error(const struct statemachine *sm)
+{
+    return sm->leases->store_error;
+}
+
+/* Reads the own lease `id`, and returns true if it exists.  A key can name a lease that exists
+ * neither in memory nor on disk only if the stored state was tampered with. */
+static bool find_own(struct statemachine *sm, uint64_t id, struct own_lease *out)
+{
+    enum err err = own_leases_get(&sm->leases->own, id, out);
+    note_store_error(sm, err);
+    return err == OK;
 }
 
 /* ---- permissions */
@@ -335,38 +395,63 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
 
 /* ---- functions for transactions */
 
-enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t as,
-                        uint64_t *work, int64_t *read_left)
+enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t current,
+                        uint64_t as, uint64_t *work, int64_t *read_left)
 {
     const struct stored_lease *stored = find(sm, op->lease);
-    if (op->ttl_ms == 0) {
-        bool usable = stored != NULL && !stored->lease.info.single;
-        return usable ? leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read_left)
-                      : ERR_NO_LEASE;
-    }
+    struct own_lease own;
+    if (op->ttl_ms == 0 && stored == NULL)
+        return op->lease == current ? OK : ERR_NO_LEASE;
+    if (op->ttl_ms == 0)
+        return stored->lease.info.single
+                   ? ERR_NO_LEASE
+                   : leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read_left);
     /* A put with a time to live carries a new random lease id.  The id can exist already only if
      * the same command is in the log twice. */
-    if (stored != NULL)
+    if (stored != NULL || find_own(sm, op->lease, &own))
         return ERR_BAD_REQUEST;
-    return create(sm, &(struct lease_info){
-                          .id = op->lease, .ttl_ms = op->ttl_ms, .owner = as, .single = true });
+    own_leases_create(&sm->leases->own, op->lease, op->ttl_ms, sm->entry_clock_ms);
+    mvcc_spend(&sm->mvcc, work, WORK_LOOKUP + 2 * WORK_ROW_MIN);
+    return OK;
+}
+
+void leases_discard(struct statemachine *sm, uint64_t id)
+{
+    struct own_lease own;
+    if (find_own(sm, id, &own))
+        own_leases_remove(&sm->leases->own, &own);
 }
 
 void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to)
 {
-    if (from != to && from != 0)
-        bind_key(sm, from, key, -1);
-    if (from != to && to != 0)
-        bind_key(sm, to, key, 1);
+    struct own_lease own;
+    if (from == to)
+        return;
+    if (to != 0 && !bind_key(sm, to, key, 1))
+        save_own_binding(sm, to, key, 1);
+    if (from != 0 && !bind_key(sm, from, key, -1) && find_own(sm, from, &own)) {
+        save_own_binding(sm, from, key, -1);
+        own_leases_release(&sm->leases->own, &own);
+    }
 }
 
-/* Called when a put of `key` is rolled back.  `had` is the key's lease before the rollback, and
- * `has` is its lease afterwards.  If the put created the lease `had` just for this key, and the
- * lease now has no key left, the lease is removed too. */
+/* Called when a change of `key` is rolled back.  `had` is the key's lease before the rollback, and
+ * `has` is its lease afterwards.  If `had` is an own lease, the change has created it, so the lease
+ * is removed too.  So is a placeholder that has no key left. */
 void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
-    leases_move(sm, key, had, has);
+    struct own_lease own;
+    if (had == has)
+        return;
+    if (had != 0 && !bind_key(sm, had, key, -1) && find_own(sm, had, &own)) {
+        save_own_binding(sm, had, key, -1);
+        own_leases_remove(&sm->leases->own, &own);
+    }
+    if (has != 0 && !bind_key(sm, has, key, 1) && find_own(sm, has, &own)) {
+        save_own_binding(sm, has, key, 1);
+        note_store_error(sm, own_leases_undo_release(&sm->leases->own, &own));
+    }
     const struct stored_lease *stored = had != 0 ? find(sm, had) : NULL;
     if (stored != NULL && is_unused(stored))
         leases_drop(sm, had);
@@ -379,39 +464,64 @@ void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
-    if (has != 0 && find(sm, has) == NULL)
+    if (has != 0 && has != had && find(sm, has) == NULL)
         set_placeholder(sm, has, sm->applied_term);
     leases_undo_move(sm, key, had, has);
 }
 
-/* Restarts the lease of each key that a KV_TOUCH in `command` has touched, as if the lease were
- * newly granted.
- *
- * The leader may already have proposed the lease's expiry.  That expiry command applies only to the
- * earlier grant, so it will fail and leave the lease alive. */
-void leases_touch(struct statemachine *sm, const struct command *command,
-                  const struct command_result *result)
+/* A key whose deadline has passed stays until a COMMAND_EXPIRE deletes it.  Such a key has 1 ms
+ * left, because 0 stands for a key that does not expire. */
+static uint64_t time_left_ms(const struct own_leases *all, const struct own_lease *lease,
+                             uint64_t now_ms)
 {
-    for (uint32_t i = 0; i < command->n; i++) {
-        if (result->results[i].type != KV_TOUCH)
-            continue;
-        struct lease_info info = find(sm, result->results[i].touched_lease)->lease.info;
-        info.ttl_ms = command->ops[i].ttl_ms;
-        info.granted = sm->applied + 1;
-        replace(sm, &info, LEASE_NEW);
-    }
+    uint64_t passed_ms = excess(now_ms, own_leases_start_ms(all, lease));
+    return max_u64(excess(lease->ttl_ms, passed_ms), 1);
 }
 
-void leases_applied(struct statemachine *sm, uint64_t *work)
+enum err leases_report_time_left(struct statemachine *sm, uint64_t id, uint64_t now_ms,
+                                 struct kv_result *result, uint64_t *work)
 {
-    /* A key that is put with a time to live gets a lease of its own.  Remove such leases if their
-     * key is gone.  To bound the time for one log entry, remove at most `max`, the highest number
-     * of operations in a batch.  The rest are removed after the following entries. */
-    uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1;
-    for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++) {
-        leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
-        work_spend(work, WORK_RECORD);
+    struct own_lease own;
+    if (id == 0 || find(sm, id) != NULL)
+        return OK;
+    enum err err = own_leases_get(&sm->leases->own, id, &own);
+    mvcc_spend(&sm->mvcc, work, WORK_LOOKUP);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? OK : err;
+    result->own_lease = id;
+    result->left_ms = time_left_ms(&sm->leases->own, &own, now_ms);
+    return OK;
+}
+
+/* The steps of the transaction have just read all leases that this function reads, so it does not
+ * wait for the disk. */
+enum err leases_touch(struct statemachine *sm, const struct command *command,
+                      struct command_result *result)
+{
+    struct own_leases *all = &sm->leases->own;
+    struct own_lease own;
+    bool has_touched = false;
+    for (uint32_t i = 0; i < command->n; i++) {
+        const struct kv_result *touch = &result->results[i];
+        if (touch->type != KV_TOUCH || !find_own(sm, touch->own_lease, &own))
+            continue;
+        own_leases_restart(all, &own, command->ops[i].ttl_ms, sm->entry_clock_ms);
+        has_touched = true;
     }
+    for (uint32_t i = 0; has_touched && i < command->n; i++)
+        if (result->results[i].own_lease != 0 && find_own(sm, result->results[i].own_lease, &own))
+            result->results[i].left_ms = time_left_ms(all, &own, sm->entry_clock_ms);
+    return leases_store_error(sm);
+}
+
+enum err leases_remove_unused(struct statemachine *sm, uint32_t n_ops, uint64_t *work)
+{
+    return own_leases_remove_unused(&sm->leases->own, REMOVED_PER_ENTRY + n_ops, work);
+}
+
+bool leases_have_unused(const struct statemachine *sm)
+{
+    return sm->leases->own.totals.first_unused != 0;
 }
 
 static enum err list_walked(struct mvcc *mvcc, struct walk *walk, size_t bytes_max,
@@ -473,7 +583,9 @@ void leases_grant(struct statemachine *sm, const struct command *command,
     info.owner = command->as;
     info.single = false;
     info.granted = result->index;
-    if (stored == NULL)
+    if (stored == NULL && find_own(sm, info.id, &(struct own_lease){ 0 }))
+        result->err = ERR_BAD_REQUEST;
+    else if (stored == NULL)
         result->err = create(sm, &info);
     else if (stored->lease.info.owner != info.owner || stored->lease.info.ttl_ms != info.ttl_ms)
         result->err = ERR_BAD_REQUEST;
@@ -489,15 +601,89 @@ raft_index lease_grant_index(const struct lease *lease)
     return max_u64(lease->info.granted, 1);
 }
 
-enum err leases_check_end(const struct statemachine *sm, const struct command *command)
+enum err leases_check_end(struct statemachine *sm, const struct command *command)
 {
-    const struct stored_lease *stored = find(sm, command->lease.id);
-    if (stored == NULL)
+    struct lease lease;
+    enum err err = leases_read(sm, command->lease.id, &lease);
+    note_store_error(sm, err);
+    if (err != OK)
         return ERR_NO_LEASE;
-    if (command->if_unused && stored->lease.n_keys > 0)
+    if (command->if_unused && lease.n_keys > 0)
         return ERR_CONDITION_FAILED;
-    raft_index granted = lease_grant_index(&stored->lease);
-    return command->lease.granted == 0 || command->lease.granted == granted ? OK : ERR_NO_LEASE;
+    /* An expiry names the grant of a lease in memory, so it never applies to an own lease. */
+    bool is_same_grant =
+        find(sm, lease.info.id) != NULL && command->lease.granted == lease_grant_index(&lease);
+    return command->lease.granted == 0 || is_same_grant ? OK : ERR_NO_LEASE;
+}
+
+/* Deletes the key of an own lease, and removes the lease.  Adds the size of the key to *bytes. */
+static enum err expire_key(struct statemachine *sm, const struct own_lease *lease, size_t *bytes,
+                           uint64_t *work)
+{
+    unsigned char buf[KEY_SIZE_MAX + 1];
+    struct slice key = slice_of(buf, 0);
+    struct version before;
+    enum err err = seek_key(sm, lease->id, &key, buf, work);
+    if (err == OK)
+        err = key.size > 0 ? mvcc_find(&sm->mvcc, mvcc_end(&sm->mvcc), key, &before, work)
+                           : ERR_CORRUPT;
+    if (err != OK)
+        return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
+    mvcc_expire(&sm->mvcc, key, &before.row, work);
+    save_own_binding(sm, lease->id, key, -1);
+    own_leases_remove(&sm->leases->own, lease);
+    work_spend(work, WORK_LOOKUP + key_extra_work(key));
+    *bytes += key.size;
+    return OK;
+}
+
+/* The command names no keys, and compares their deadlines with its own lease clock.  So it cannot
+ * end a key early, even if the key was touched after the leader had decided to propose the command.
+ */
+enum err leases_expire_keys(struct statemachine *sm, uint64_t *work, struct command_result *result)
+{
+    struct own_leases *all = &sm->leases->own;
+    uint64_t ids[EXPIRED_PER_ENTRY], now_ms = sm->entry_clock_ms;
+    uint32_t n = 0;
+    size_t bytes = 0;
+    enum err err = own_leases_list_due(all, now_ms, ids, EXPIRED_PER_ENTRY, &n, work);
+    for (uint32_t i = 0; err == OK && i < n && bytes < EXPIRED_BYTES_PER_ENTRY; i++) {
+        struct own_lease lease;
+        err = own_leases_get(all, ids[i], &lease);
+        mvcc_spend(&sm->mvcc, work, WORK_LOOKUP + 3 * WORK_ROW_MIN);
+        if (err != OK || lease.is_unused)
+            continue;
+        uint64_t start_ms = own_leases_start_ms(all, &lease);
+        if (start_ms + lease_full_ms(lease.ttl_ms) > now_ms)
+            own_leases_restart(all, &lease, lease.ttl_ms, start_ms);
+        else
+            err = expire_key(sm, &lease, &bytes, work);
+    }
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+    result->results[0] =
+        (struct kv_result){ .type = KV_DELETE, .deleted = sm->mvcc.unfinished_changes };
+    result->n = 1;
+    return own_leases_find_earliest(all, work);
+}
+
+/* ---- restores */
+
+enum err leases_convert_placeholders(struct statemachine *sm, uint64_t *work, bool *done)
+{
+    const struct lease *lease = statemachine_next_lease(sm, sm->leases->converted_id);
+    for (; lease != NULL && *work > 0;
+         lease = statemachine_next_lease(sm, sm->leases->converted_id)) {
+        const struct lease_info info = lease->info;
+        sm->leases->converted_id = info.id;
+        work_spend(work, WORK_RECORD);
+        if (!info.single || lease->n_keys != 1)
+            continue;
+        leases_drop(sm, info.id);
+        own_leases_create(&sm->leases->own, info.id, info.ttl_ms, sm->leases->clock_ms);
+    }
+    *done = lease == NULL;
+    return leases_store_error(sm);
 }
 
 /* ---- imports */
@@ -532,8 +718,6 @@ static void set_renewal(struct statemachine *sm, struct stored_lease *stored, ui
 {
     const struct lease before = stored->lease;
     RB_REMOVE(leases_by_renewal, &sm->leases->by_renewal, stored);
-    if (before.renewal == LEASE_NEW)
-        sm->leases->n_new--;
     stored->lease.renewal = renewal;
     stored->lease.silent_since_ms = silent_since_ms;
     RB_INSERT(leases_by_renewal, &sm->leases->by_renewal, stored);
@@ -543,9 +727,13 @@ static void set_renewal(struct statemachine *sm, struct stored_lease *stored, ui
 enum err leases_renew(struct statemachine *sm, uint64_t id)
 {
     struct stored_lease *stored = find(sm, id);
-    if (stored == NULL)
+    struct own_lease own;
+    if (stored != NULL)
+        set_renewal(sm, stored, sm->term, 0);
+    else if (find_own(sm, id, &own) && !own.is_unused)
+        own_leases_restart(&sm->leases->own, &own, own.ttl_ms, sm->entry_clock_ms);
+    else
         return ERR_NO_LEASE;
-    set_renewal(sm, stored, sm->term, 0);
     return OK;
 }
 
@@ -556,6 +744,7 @@ void leases_forget_silence(struct statemachine *sm)
         set_renewal(sm, stored, sm->term, 0);
         statemachine_lease_due(sm, &stored->lease, 0, 0);
     }
+    own_leases_restart_all(&sm->leases->own, sm->entry_clock_ms);
 }
 
 /* Searches the leases in ascending order of `lease.renewal`, and returns the first whose value is
@@ -575,41 +764,65 @@ static struct stored_lease *first_untimed(const struct statemachine *sm, raft_te
     return stored != NULL && stored->lease.renewal < term ? stored : NULL;
 }
 
-static struct slice clock_row(uint64_t clock_ms, unsigned char out[8])
+/* The row omits `election_ms` while that is 0, as in early backups. */
+static struct slice clock_row(const struct leases *leases, unsigned char out[CLOCK_ROW_MAX])
 {
-    little_endian_put(out, clock_ms, 8);
-    return clock_ms != 0 ? slice_of(out, 8) : NO_ROW;
+    little_endian_put(out, leases->clock_ms, 8);
+    little_endian_put(out + 8, leases->election_ms, 8);
+    return leases->clock_ms != 0 ? slice_of(out, leases->election_ms != 0 ? CLOCK_ROW_MAX : 8)
+                                 : NO_ROW;
 }
 
-/* Advances the replicated lease clock by `command->elapsed_ms`, a period during which the current
- * leader was in office.
- *
- * Also records, on that clock, since when a lease has had no keepalive.  If the lease was last
- * renewed in an earlier term, it had no keepalive during the whole period, so its idle time counts
- * from the period's start.  A new lease may have been granted at any time during the period, so its
- * idle time counts from the period's end. */
-void leases_advance_clock(struct statemachine *sm, const struct command *command, uint64_t *work)
+/* The clock is stored only when an entry is finished.  After a crash in the middle of an entry, the
+ * entry is applied again, and its time must not be added twice.  The clock stands still while no
+ * lease exists, which spares clusters without leases a changed row in every flush. */
+static void advance_clock(struct statemachine *sm)
 {
-    unsigned char key[LEASE_ID_SIZE], old[8], row[8];
-    uint64_t clock_ms = sm->leases->clock_ms;
-    struct stored_lease *next = first_renewed(sm, LEASE_NEW);
-    int n = 0;
-    for (; n < TIMED_PER_ENTRY; n++) {
+    unsigned char key[LEASE_ID_SIZE], old[CLOCK_ROW_MAX], row[CLOCK_ROW_MAX];
+    struct leases *leases = sm->leases;
+    if (leases->clock_ms == sm->entry_clock_ms ||
+        (leases->n == 0 && own_leases_is_empty(&leases->own)))
+        return;
+    const struct slice before = clock_row(leases, old);
+    leases->clock_ms = sm->entry_clock_ms;
+    leases->election_ms = sm->entry_election_ms;
+    tables_replace(&sm->mvcc.tables, TABLE_LEASES, row_key(0, NO_ROW, key), before,
+                   clock_row(leases, row));
+}
+
+/* Records that the leases which were last renewed in an earlier term have had no keepalive since
+ * this entry.  Every keepalive that an earlier leader has answered was sent before this entry's
+ * leader was elected, and this leader logs a COMMAND_RENEW_LEASE before it answers one. */
+static void time_inherited_leases(struct statemachine *sm, uint64_t *work)
+{
+    for (int n = 0; n < TIMED_PER_ENTRY; n++) {
         struct stored_lease *stored = first_untimed(sm, sm->term);
         if (stored == NULL)
-            break;
-        set_renewal(sm, stored, LEASE_TIMED, clock_ms);
+            return;
+        set_renewal(sm, stored, LEASE_TIMED, granted_clock_ms(sm));
+        work_spend(work, WORK_RECORD);
     }
-    sm->leases->clock_ms += command->elapsed_ms;
-    for (; n < TIMED_PER_ENTRY && next != NULL; n++) {
-        struct stored_lease *stored = next;
-        next = RB_NEXT(leases_by_renewal, &sm->leases->by_renewal, stored);
-        if (stored->lease.info.granted <= command->granted_up_to)
-            set_renewal(sm, stored, LEASE_TIMED, sm->leases->clock_ms);
+}
+
+void leases_applied(struct statemachine *sm, uint64_t *work)
+{
+    /* Remove the placeholders whose keys are gone.  To bound the time for one log entry, remove at
+     * most `max`, the highest number of operations in a batch.  The rest are removed after the
+     * following entries. */
+    uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1;
+    for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++) {
+        leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
+        work_spend(work, WORK_RECORD);
     }
-    work_spend(work, WORK_RECORD * (uint64_t)n);
-    tables_replace(&sm->mvcc.tables, TABLE_LEASES, row_key(0, NO_ROW, key),
-                   clock_row(clock_ms, old), clock_row(sm->leases->clock_ms, row));
+    time_inherited_leases(sm, work);
+    advance_clock(sm);
+    if (own_leases_is_empty(&sm->leases->own))
+        sm->leases->own.earliest_ms = UINT64_MAX;
+}
+
+bool statemachine_leases_need_entry(const struct statemachine *sm)
+{
+    return leases_have_unused(sm) || first_untimed(sm, sm->applied_term) != NULL;
 }
 
 uint64_t statemachine_lease_clock(const struct statemachine *sm)
@@ -617,18 +830,26 @@ uint64_t statemachine_lease_clock(const struct statemachine *sm)
     return sm->leases->clock_ms;
 }
 
-static uint64_t shortest_ttl_ms(const struct statemachine *sm, uint64_t renewal)
+uint64_t statemachine_election_ms(const struct statemachine *sm)
 {
-    const struct stored_lease *first = first_renewed(sm, renewal);
-    bool found = first != NULL && first->lease.renewal == renewal;
+    return sm->leases->election_ms;
+}
+
+uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm)
+{
+    const struct stored_lease *first = first_renewed(sm, LEASE_TIMED);
+    bool found = first != NULL && first->lease.renewal == LEASE_TIMED;
     return found ? first->lease.info.ttl_ms : UINT64_MAX;
 }
 
-uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm, raft_term term)
+uint64_t statemachine_next_key_expiry(const struct statemachine *sm)
 {
-    if (sm->leases->n_new >= TIMED_PER_ENTRY || first_untimed(sm, term) != NULL)
-        return 0;
-    return min_u64(shortest_ttl_ms(sm, LEASE_TIMED), shortest_ttl_ms(sm, LEASE_NEW));
+    return sm->leases->own.earliest_ms;
+}
+
+enum err leases_find_next_key_expiry(struct statemachine *sm, uint64_t *work)
+{
+    return own_leases_find_earliest(&sm->leases->own, work);
 }
 
 /* ---- queries for the node */
@@ -648,17 +869,43 @@ bool leases_is_lock_key(const struct statemachine *sm, struct slice key)
     return id != 0 && statemachine_lease(sm, id) != NULL;
 }
 
-struct key_lease statemachine_key_lease(const struct statemachine *sm, uint64_t id)
+static struct lease describe_own(const struct statemachine *sm, const struct own_lease *own)
 {
-    const struct stored_lease *stored = id != 0 ? find(sm, id) : NULL;
-    if (stored == NULL)
-        return (struct key_lease){ id != 0 ? LEASE_TTL_UNKNOWN_MS : 0, false };
-    return (struct key_lease){ stored->lease.info.ttl_ms, stored->lease.info.single };
+    return (struct lease){ .info = { .id = own->id, .ttl_ms = own->ttl_ms, .single = true },
+                           .n_keys = !own->is_unused,
+                           .renewal = LEASE_TIMED,
+                           .silent_since_ms = own_leases_start_ms(&sm->leases->own, own) };
+}
+
+enum err leases_read(struct statemachine *sm, uint64_t id, struct lease *out)
+{
+    const struct stored_lease *stored = find(sm, id);
+    struct own_lease own;
+    enum err err = stored != NULL ? OK : own_leases_get(&sm->leases->own, id, &own);
+    if (err == OK)
+        *out = stored != NULL ? stored->lease : describe_own(sm, &own);
+    return err == ERR_NOT_FOUND ? ERR_NO_LEASE : err;
+}
+
+enum err leases_read_next(struct statemachine *sm, uint64_t id, struct lease *out)
+{
+    const struct lease *granted = statemachine_next_lease(sm, id);
+    struct own_lease own;
+    enum err err = own_leases_next(&sm->leases->own, id, &own);
+    if (is_store_error(err))
+        return err;
+    if (err == OK && (granted == NULL || own.id < granted->info.id))
+        *out = describe_own(sm, &own);
+    else if (granted != NULL)
+        *out = *granted;
+    else
+        return ERR_NO_LEASE;
+    return OK;
 }
 
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys)
 {
-    *keys = sm->leases->n_keys;
+    *keys = sm->leases->n_keys + sm->leases->own.totals.n_used;
     return sm->leases->n;
 }
 
@@ -688,26 +935,53 @@ void statemachine_lease_due(struct statemachine *sm, struct lease *lease, raft_t
 
 /* ---- loading and freeing */
 
-static enum err load_one(void *arg, struct slice key, struct slice row)
+static enum err load_clock(struct statemachine *sm)
 {
-    struct leases *leases = arg;
-    struct lease lease;
-    bool is_clock_key = key.size == LEASE_ID_SIZE && big_endian_get(key.data, LEASE_ID_SIZE) == 0;
-    if (is_clock_key && row.size == sizeof leases->clock_ms) {
-        leases->clock_ms = little_endian_get(row.data, 8);
-        return OK;
-    }
-    if (!decode(key, row, &lease))
+    unsigned char key[LEASE_ID_SIZE];
+    struct slice row;
+    enum err err = tables_get(&sm->mvcc.tables, TABLE_LEASES, row_key(0, NO_ROW, key), &row);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? OK : err;
+    if (row.size != 8 && row.size != CLOCK_ROW_MAX)
         return ERR_CORRUPT;
-    keep(leases, &lease);
+    sm->leases->clock_ms = little_endian_get(row.data, 8);
+    if (row.size == CLOCK_ROW_MAX)
+        sm->leases->election_ms = little_endian_get((const unsigned char *)row.data + 8, 8);
     return OK;
+}
+
+/* Begins at the id 1, and so skips the rows of the own leases, of which there may be millions. */
+static enum err load_granted(struct statemachine *sm)
+{
+    unsigned char lower[LEASE_ID_SIZE];
+    const struct walk_range range = { .lower = row_key(1, NO_ROW, lower) };
+    struct walk walk;
+    enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASES, &range);
+    while (err == OK && !walk.ended) {
+        struct lease lease;
+        err = decode(walk.key, walk.row, &lease) ? OK : ERR_CORRUPT;
+        if (err == OK) {
+            keep(sm->leases, &lease);
+            err = walk_next(&walk);
+        }
+    }
+    walk_close(&walk);
+    return err;
 }
 
 enum err leases_load(struct statemachine *sm)
 {
     sm->leases = memory_new(sizeof *sm->leases);
     budget_init(&sm->leases->budget, LEASES_MAX);
-    return tables_for_each(&sm->mvcc.tables, TABLE_LEASES, load_one, sm->leases);
+    enum err err = load_clock(sm);
+    if (err == OK)
+        err = load_granted(sm);
+    return err == OK ? own_leases_load(&sm->leases->own, &sm->mvcc) : err;
+}
+
+enum err leases_verify(struct statemachine *sm)
+{
+    return own_leases_verify(&sm->leases->own);
 }
 
 void leases_fini(struct statemachine *sm)

@@ -24,6 +24,7 @@ static enum err add_change(struct mvcc *mvcc, const struct changes_query *query,
     struct kv_change change = {
         .item = version_item(row->key, &version, !query->keys_only),
         .deleted = row->version == 0,
+        .expired = row->expired,
         .has_previous = row->replaces && query->previous_from != 0 &&
                         revision >= query->previous_from && revision > mvcc->horizon,
     };

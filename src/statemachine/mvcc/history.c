@@ -44,7 +44,8 @@ static void add_change(struct reading *reading, const struct change_row *row)
     struct history_result *result = reading->result;
     const struct version version = version_of(row);
     const struct kv_change change = { .item = version_item(row->key, &version, !query->keys_only),
-                                      .deleted = row->version == 0 };
+                                      .deleted = row->version == 0,
+                                      .expired = row->expired };
     size_t size = KV_ITEM_OVERHEAD + change.item.key.size + change.item.value.size;
     if (result->n == query->limit ||
         (result->n > 0 && result->changes.size + size > PAGE_BYTES_MAX)) {

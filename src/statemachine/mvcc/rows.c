@@ -23,6 +23,7 @@ enum {
     FLAG_LEASE = 1 << 1,
     FLAG_PREVIOUS = 1 << 2,
     FLAG_REPLACES = 1 << 3,
+    FLAG_EXPIRED = 1 << 4,
 };
 
 static void put(unsigned char **at, uint64_t number, size_t size)
@@ -95,7 +96,7 @@ static unsigned flags_of(const struct change_row *change)
 {
     return (change->version != 0 ? FLAG_PUT : 0u) | (change->lease != 0 ? FLAG_LEASE : 0u) |
            (change->previous.revision != 0 ? FLAG_PREVIOUS : 0u) |
-           (change->replaces ? FLAG_REPLACES : 0u);
+           (change->replaces ? FLAG_REPLACES : 0u) | (change->expired ? FLAG_EXPIRED : 0u);
 }
 
 static size_t head_size(unsigned flags)
@@ -154,6 +155,7 @@ bool change_row_decode(struct slice key, struct slice row, struct change_row *ou
     if (flags & FLAG_PREVIOUS)
         out->previous = take_position(&at);
     out->replaces = flags & FLAG_REPLACES;
+    out->expired = (flags & FLAG_EXPIRED) && !(flags & FLAG_PUT);
     out->key = slice_of(at, key_size);
     out->value = slice_of(at + key_size, row.size - value_at);
     bool are_sizes_valid =
@@ -188,6 +190,11 @@ uint64_t delete_charge(size_t key_size)
            state_row_charge(TABLE_DELETED, key_size, POSITION_SIZE);
 }
 
+uint64_t deadline_charge(void)
+{
+    return state_row_charge(TABLE_LEASES, DEADLINE_KEY_SIZE, 0);
+}
+
 static size_t put_row_max(size_t key_size, size_t value_size)
 {
     return head_size(FLAG_PUT | FLAG_LEASE | FLAG_PREVIOUS) + key_size + value_size;
@@ -200,11 +207,12 @@ static uint64_t put_charge(size_t key_size, size_t value_size, bool creates, boo
                       state_row_charge(TABLE_VERSIONS, 2 + key_size + POSITION_SIZE, 0);
     if (creates)
         charge += state_row_charge(TABLE_KEYS, key_size, INDEX_ROW_MAX) + delete_charge(key_size);
-    /* Count the row that attaches the key to its lease.  Also count a row for the lease itself,
-     * because a put with a time to live creates a new lease. */
+    /* Count the row that attaches the key to its lease.  Also count the rows of a lease and its
+     * deadline, because a put with a time to live creates them. */
     if (has_lease)
         charge += state_row_charge(TABLE_LEASE_KEYS, LEASE_ID_SIZE + key_size, 0) +
-                  state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
+                  state_row_charge(TABLE_LEASES, OWN_LEASE_KEY_SIZE, OWN_LEASE_ROW_SIZE) +
+                  deadline_charge();
     return charge;
 }
 

@@ -43,6 +43,7 @@ struct change_row {
     struct kv_position previous;
     /* True if the key existed before this change, so `previous` is a put and not a delete. */
     bool replaces;
+    bool expired; /* True if the change deletes a key whose time to live or lease has run out. */
     uint64_t time_ms; /* The wall-clock time at which this change was made. */
     /* The total size (change_row_weight) of all earlier changes of all keys.  The difference
      * between two offsets is the size of the history between them. */
@@ -79,8 +80,17 @@ bool change_row_is_indexed(const struct change_row *change);
  * The *charge* of a change is the most that it can add to the state's file, over all tables.  It
  * depends only on the change itself, so all nodes compute the same charge. */
 
-enum { LEASE_ID_SIZE = 8, LEASE_ROW_SIZE = 49 };
+enum {
+    LEASE_ID_SIZE = 8,
+    LEASE_ROW_SIZE = 49,
+    /* The sizes of the two rows of a key's own lease (lease/own_leases.c). */
+    OWN_LEASE_KEY_SIZE = 17,
+    OWN_LEASE_ROW_SIZE = 25,
+    DEADLINE_KEY_SIZE = 25,
+};
 
+/* Returns the most bytes that the row with the deadline of one key can add to the state's file. */
+uint64_t deadline_charge(void);
 /* Returns the most bytes that deleting a key can add to the state's file.  This space is reserved
  * in advance, by the put that creates the key, so that a delete never fails for lack of space. */
 uint64_t delete_charge(size_t key_size);

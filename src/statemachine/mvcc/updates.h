@@ -22,6 +22,10 @@ MUST_CHECK enum err mvcc_put(struct mvcc *mvcc, struct slice key, const struct i
  * in TABLE_KEYS. */
 void mvcc_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                  uint64_t *work);
+/* Like mvcc_delete, for a key whose time to live or lease has run out.  Watchers see that reason.
+ */
+void mvcc_expire(struct mvcc *mvcc, struct slice key, const struct index_row *before,
+                 uint64_t *work);
 /* A callback that mvcc_undo calls for each change that it rolls back.  `had` is the lease of `key`
  * before the rollback, and `has` is its lease afterwards.  0 means no lease. */
 typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t has);

@@ -46,6 +46,11 @@ void program_run_free(struct program_run *run)
     free(run);
 }
 
+void program_run_set_lease_clock(struct program_run *run, uint64_t clock_ms)
+{
+    run->lease_clock_ms = clock_ms;
+}
+
 uint64_t program_run_revision(const struct program_run *run)
 {
     return run->revision;
@@ -264,6 +269,7 @@ static void finish(struct program_run *run, struct command_result *result)
     result->otherwise = succeeded && outcome->otherwise;
     result->failed_op = succeeded ? 0 : run->next;
     result->failed_revision = outcome->failed_revision;
+    result->failed_left_ms = outcome->failed_left_ms;
     result->n = succeeded ? outcome->n : 0;
     result->results = outcome->results;
     run->revision = 0;

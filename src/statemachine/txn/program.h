@@ -31,6 +31,8 @@ struct program_run {
     /* The cost class of the transaction's log entry.  It says whether the transaction may make
      * expensive reads or return large results.  The caller sets it. */
     enum write_cost cost;
+    /* The lease clock, from which the time that keys have left is computed.  The caller sets it. */
+    uint64_t lease_clock_ms;
     /* The latest revision when the transaction began, or 0 if no transaction is in progress. */
     uint64_t revision;
     /* The oldest revision that the transaction reads.  It equals `revision` unless the transaction

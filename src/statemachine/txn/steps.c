@@ -211,6 +211,13 @@ static enum err add_value(const struct step *step, size_t before)
     return is_logged ? charges_check_result(step->sm, run->outcome.n, run->values.size) : OK;
 }
 
+/* If `lease` is a key's own lease, adds the time until it runs out to the operation's result. */
+static enum err report_time_left(const struct step *step, uint64_t lease)
+{
+    return leases_report_time_left(step->sm, lease, step->run->lease_clock_ms, step->result,
+                                   step->work);
+}
+
 /* ---- writes
  *
  * In these functions, `before` is the key's current version, or NULL if the key does not exist. */
@@ -240,7 +247,7 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     step->result->revision = row.at.revision;
     step->result->create_revision = row.create_revision;
     step->result->version = row.version;
-    return OK;
+    return report_time_left(step, lease);
 }
 
 /* To attach a key to a lease, the client needs write access to all keys of that lease.  Returns
@@ -267,8 +274,8 @@ static bool lease_is_authorized(const struct step *step)
 
 /* Writes `value` to `key`.  If the operation names a lease, the key is attached to that lease.  The
  * function first checks the lease, or creates it if the operation has a time to live.  With
- * op->keep_value, the key keeps its current value.  With op->keep_lease, it keeps its current
- * lease. */
+ * op->keep_value, and for a KV_TOUCH, the key keeps its current value.  With op->keep_lease, it
+ * keeps its current lease. */
 static enum err set(const struct step *step, struct slice key, struct version *before,
                     struct slice value)
 {
@@ -276,33 +283,47 @@ static enum err set(const struct step *step, struct slice key, struct version *b
     uint64_t as = step->command->as;
     if (as != 0 && op->lease != 0 && op->ttl_ms == 0 && lease_is_authorized(step))
         as = 0;
-    enum err err =
-        op->lease != 0 ? leases_prepare(step->sm, op, as, step->work, &step->run->read_left) : OK;
+    uint64_t current = before != NULL ? before->row.lease : 0;
+    bool keeps_value = op->keep_value || op->type == KV_TOUCH;
+    enum err err = op->lease != 0 ? leases_prepare(step->sm, op, current, as, step->work,
+                                                   &step->run->read_left)
+                                  : OK;
     if (err != OK)
         return err;
     /* A put with `keep_value` writes the key's stored value again.  So a tiny request can make the
      * node copy a value of any size, even if the transaction is later rolled back.  To bound that
      * work, count the copy toward the transaction's read limit. */
-    if (op->keep_value)
+    if (keeps_value)
         err = count_read(step, before->row.value_size / WORK_COPY_BYTES);
-    if (err == OK && op->keep_value)
+    if (err == OK && keeps_value)
         err = read_value(step, key, before);
-    step->result->copied_bytes = op->keep_value ? before->value.size : 0;
-    if (op->keep_value)
+    step->result->copied_bytes = keeps_value ? before->value.size : 0;
+    if (keeps_value)
         value = before->value;
-    uint64_t lease = op->keep_lease && before != NULL ? before->row.lease : op->lease;
+    uint64_t lease = op->keep_lease ? current : op->lease;
     if (err == OK)
         err = put(step, key, before, value, lease);
     /* The put has failed, but leases_prepare has already created a lease for the key's time to
      * live.  A rollback would miss that lease, because it finds leases only through the keys that
      * were changed.  So drop the lease here. */
     if (err != OK && op->ttl_ms > 0)
-        leases_drop(step->sm, op->lease);
+        leases_discard(step->sm, op->lease);
     return err;
 }
 
+/* Fails a KV_ADD, and reports when its key expires, so that a rate limiter knows when to try again.
+ */
+static enum err fail_out_of_range(const struct step *step, const struct version *version)
+{
+    enum err err = report_time_left(step, version->row.lease);
+    step->run->outcome.failed_left_ms = step->result->left_ms;
+    return err == OK ? ERR_OUT_OF_RANGE : err;
+}
+
 /* Runs a KV_ADD, which increments the integer in a key and returns the sum.  An existing key keeps
- * its lease.  The operation's lease applies only if the key is created. */
+ * its lease.  The operation's lease applies if the key is created.  The operation's time to live
+ * also applies to an existing key without a lease.  Otherwise a rate limiter's counter would never
+ * expire again after a late refund has recreated it. */
 static enum err add(const struct step *step, struct version *before)
 {
     char text[INTEGER_TEXT_MAX + 1];
@@ -310,37 +331,44 @@ static enum err add(const struct step *step, struct version *before)
     enum err err = read_value(step, step->op->key, before);
     if (err == OK)
         err = integer_add(before != NULL ? &before->value : NULL, step->op, text);
+    if (err == ERR_OUT_OF_RANGE && before != NULL)
+        return fail_out_of_range(step, before);
     if (err != OK)
         return err;
     kv_page_append(&step->run->values, slice_text(text));
     err = add_value(step, size);
     if (err != OK)
         return err;
-    return before != NULL ? put(step, step->op->key, before, slice_text(text), before->row.lease)
-                          : set(step, step->op->key, NULL, slice_text(text));
+    bool takes_lease = before == NULL || (before->row.lease == 0 && step->op->ttl_ms != 0);
+    return takes_lease ? set(step, step->op->key, before, slice_text(text))
+                       : put(step, step->op->key, before, slice_text(text), before->row.lease);
 }
 
-/* Runs a KV_TOUCH, which restarts a key's time to live.  This function only checks that the key has
- * a lease of its own, and notes that lease in the result.  leases_touch restarts the lease after
- * the whole transaction has succeeded, because a restart cannot be rolled back. */
-static enum err touch(const struct step *step, const struct version *version)
+/* Runs a KV_TOUCH, which restarts a key's time to live.  If the key has an own lease, this function
+ * only notes that lease in the result.  leases_touch restarts the lease after the whole transaction
+ * has succeeded, because a restart cannot be rolled back.  A key without a lease is put again,
+ * because the lease is part of the key's version. */
+static enum err touch(const struct step *step, struct version *version)
 {
     if (version == NULL)
         return ERR_KEY_NOT_FOUND;
-    const struct lease *lease = statemachine_lease(step->sm, version->row.lease);
-    if (lease == NULL || !lease->info.single || lease->n_keys > 1)
-        return ERR_BAD_REQUEST;
-    work_spend(step->work, WORK_LOOKUP + WORK_ROW_MIN);
-    step->result->touched_lease = version->row.lease;
+    if (version->row.lease == 0 && step->op->lease != 0)
+        return set(step, step->op->key, version, NO_ROW);
+    work_spend(step->work, 2 * WORK_LOOKUP + 3 * WORK_ROW_MIN);
     step->result->revision = version->row.at.revision;
     step->result->create_revision = version->row.create_revision;
     step->result->version = version->row.version;
-    return OK;
+    enum err err = report_time_left(step, version->row.lease);
+    return err == OK && step->result->own_lease == 0 ? ERR_BAD_REQUEST : err;
 }
 
 static void delete_key(const struct step *step, struct slice key, const struct version *before)
 {
-    mvcc_delete(&step->sm->mvcc, key, &before->row, step->work);
+    /* The end of a lease names the lease's grant only if the leader has found the lease expired. */
+    if (step->command->type == COMMAND_END_LEASE && step->command->lease.granted != 0)
+        mvcc_expire(&step->sm->mvcc, key, &before->row, step->work);
+    else
+        mvcc_delete(&step->sm->mvcc, key, &before->row, step->work);
     leases_move(step->sm, key, before->row.lease, 0);
     step->run->changes++;
     step->result->deleted++;
@@ -483,6 +511,8 @@ static enum err get(const struct step *step, struct slice key, struct version *v
     if (returns_too_much(step->run->cost, total))
         return ERR_TOO_LARGE;
     enum err err = mvcc_read_value(&step->sm->mvcc, key, version, step->work);
+    if (err == OK && step->op->type == KV_GET)
+        err = report_time_left(step, version->row.lease);
     if (err != OK)
         return err;
     const struct kv_item item = version_item(key, version, true);
@@ -885,6 +915,8 @@ enum err operation_plan(const struct step *step)
     if (step->command->type == COMMAND_PROGRAM)
         return list_filtered(step, list_query_of(op), on_key_to_delete);
     const struct lease *lease = statemachine_lease(step->sm, step->command->lease.id);
-    enum err err = count_read(step, (1 + WORK_ITEM) * lease->n_keys);
-    return err == OK ? count_deletes(step, lease->n_keys) : err;
+    /* A lease that is not in memory is a key's own. */
+    uint64_t n_keys = lease != NULL ? lease->n_keys : 1;
+    enum err err = count_read(step, (1 + WORK_ITEM) * n_keys);
+    return err == OK ? count_deletes(step, n_keys) : err;
 }

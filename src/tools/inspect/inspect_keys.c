@@ -218,11 +218,14 @@ static enum err show_leases(void *arg, struct statemachine *sm, bool *done)
     enum err err = OK;
     while (err == OK && walk->inspect->shown < end && wants_more(walk)) {
         if (walk->after == NULL) {
-            const struct lease *lease = statemachine_next_lease(sm, walk->lease);
-            if (lease == NULL)
+            struct lease lease;
+            enum err found = statemachine_read_next_lease(sm, walk->lease, &lease);
+            if (found != OK) {
+                err = found == ERR_NO_LEASE ? OK : found;
                 break;
-            walk->lease = lease->info.id;
-            const struct command grant = { .type = COMMAND_SET_LEASE, .lease = lease->info };
+            }
+            walk->lease = lease.info.id;
+            const struct command grant = { .type = COMMAND_SET_LEASE, .lease = lease.info };
             inspect_write_auth(walk->inspect->out, begin_line(walk), &grant);
             end_line(walk);
         }

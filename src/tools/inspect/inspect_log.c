@@ -236,7 +236,7 @@ static const char *other_command_name(const struct command *command)
     case COMMAND_SET_LEASE:
     case COMMAND_END_LEASE:
     case COMMAND_RENEW_LEASE:
-    case COMMAND_LEASE_TIME:
+    case COMMAND_EXPIRE:
         return "lease";
     case COMMAND_BACKUP_VERIFIED:
         return "backup";
@@ -322,10 +322,10 @@ static void write_other_command(FILE *out, const struct command *command)
         fputs("a backup was verified", out);
         break;
     case COMMAND_RENEW_LEASE:
-        fputs("first keepalive of a lease in this term", out);
+        fputs("a keepalive that must be logged", out);
         break;
-    case COMMAND_LEASE_TIME:
-        fputs("clock update for lease expiry", out);
+    case COMMAND_EXPIRE:
+        fputs("expiry of the keys that are due", out);
         break;
     default:
         fputs("clock update for token expiry", out);

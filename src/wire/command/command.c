@@ -33,6 +33,11 @@ struct blob *command_encode_time(void)
     return encode_numbers(COMMAND_TIME, NULL, 0);
 }
 
+struct blob *command_encode_expire(void)
+{
+    return encode_numbers(COMMAND_EXPIRE, NULL, 0);
+}
+
 struct blob *command_encode_backup_verified(void)
 {
     return encode_numbers(COMMAND_BACKUP_VERIFIED, NULL, 0);
@@ -128,6 +133,7 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
     case COMMAND_ANNOUNCE:
         return decode_announce(&reader, out);
     case COMMAND_TIME:
+    case COMMAND_EXPIRE:
     case COMMAND_BACKUP_VERIFIED:
     case COMMAND_COMPACT:
     case COMMAND_JUMP:
@@ -141,8 +147,6 @@ static enum err decode_body(struct slice body, struct kv_op *ops, struct command
     case COMMAND_IMPORT:
         *out = (struct command){ .type = type };
         return import_step_decode(body, &out->import) ? OK : ERR_CORRUPT;
-    case COMMAND_LEASE_TIME:
-        return command_decode_lease_time(body, out);
     default:
         return command_decode_auth(body, out);
     }

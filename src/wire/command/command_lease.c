@@ -8,7 +8,6 @@
  *       COMMAND_END_LEASE    if_unused  id, granted
  *       COMMAND_KEEP_LEASE   readonly   id
  *       COMMAND_RENEW_LEASE  0          id
- *       COMMAND_LEASE_TIME   0          elapsed_ms, granted_up_to
  *
  * `granted` is the log index at which the lease was granted.  COMMAND_END_LEASE ends the lease only
  * if that index matches, or if the command has 0 there. */
@@ -19,13 +18,11 @@
 
 #include <holdfast/command.h>
 #include <holdfast/err.h>
-#include <holdfast/limits.h>
 #include <holdfast/slice.h>
 
 enum { HEADER_SIZE = 8, ANY_GRANT = 0 };
 
-/* Encodes a lease command.  Depending on `type`, numbers[0] is a lease id or an elapsed time.
- * Returns NULL if numbers[0] is 0, which is invalid for both. */
+/* Encodes a lease command.  Returns NULL if the lease id, numbers[0], is 0. */
 static struct blob *encode(enum command_type type, bool flag, const uint64_t *numbers, size_t n)
 {
     if (numbers[0] == 0)
@@ -71,25 +68,6 @@ struct blob *command_encode_keep_lease(uint64_t id, bool readonly)
 struct blob *command_encode_renew_lease(uint64_t id)
 {
     return encode(COMMAND_RENEW_LEASE, false, &id, 1);
-}
-
-struct blob *command_encode_lease_time(uint64_t elapsed_ms, raft_index granted_up_to)
-{
-    if (elapsed_ms > LEASE_TTL_MAX_MS || granted_up_to == 0)
-        return NULL;
-    return encode(COMMAND_LEASE_TIME, false, (uint64_t[]){ elapsed_ms, granted_up_to }, 2);
-}
-
-enum err command_decode_lease_time(struct slice bytes, struct command *out)
-{
-    struct reader reader = reader_of(bytes);
-    *out = (struct command){ .type = (enum command_type)read_u8(&reader) };
-    read_zeros(&reader, 7);
-    out->elapsed_ms = read_u64(&reader);
-    out->granted_up_to = read_u64(&reader);
-    bool valid =
-        out->elapsed_ms > 0 && out->elapsed_ms <= LEASE_TTL_MAX_MS && out->granted_up_to != 0;
-    return valid && reader_ended(&reader) ? OK : ERR_CORRUPT;
 }
 
 enum err command_decode_lease(struct slice bytes, struct command *out)

@@ -84,7 +84,6 @@ static inline bool lease_ttl_valid(uint64_t ttl_ms)
 }
 
 enum err command_decode_lease(struct slice bytes, struct command *out);
-MUST_CHECK enum err command_decode_lease_time(struct slice bytes, struct command *out);
 
 /* ---- The cluster version that a command needs (version_table.c) */
 

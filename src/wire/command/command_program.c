@@ -68,7 +68,7 @@ static unsigned fields_allowed(const struct kv_op *op)
                flag_if(!op->keep_lease, FIELD_LEASE) | flag_if(op->lease != 0, FIELD_TTL) |
                flag_if(op->condition == CONDITION_EXISTS, FIELD_KEEP_VALUE) | FIELD_KEEP_LEASE;
     case KV_TOUCH:
-        return FIELD_KEY | condition | FIELD_TTL;
+        return FIELD_KEY | condition | FIELD_LEASE | FIELD_TTL;
     case KV_ADD:
         return FIELD_KEY | condition | FIELD_NUMBER | FIELD_MIN | FIELD_MAX |
                (op->keep_lease ? FIELD_KEEP_LEASE : expiry);

@@ -20,17 +20,19 @@ enum {
     FLAG_DEFERRED = 1 << 3,
     FLAG_COPIED = 1 << 4,
     FLAG_EXACT = 1 << 5,
+    FLAG_EXPIRES = 1 << 6,
 };
 
 /* ---- The result of one operation */
 
 /* The flags that each type of result may have.  The decoder rejects any other flag. */
 static const uint8_t flags_of[KV_TOUCH + 1] = {
-    [KV_SET] = FLAG_CREATED | FLAG_COPIED,
-    [KV_ADD] = FLAG_CREATED,
-    [KV_GET] = FLAG_MORE | FLAG_DEFERRED,
+    [KV_SET] = FLAG_CREATED | FLAG_COPIED | FLAG_EXPIRES,
+    [KV_ADD] = FLAG_CREATED | FLAG_EXPIRES,
+    [KV_GET] = FLAG_MORE | FLAG_DEFERRED | FLAG_EXPIRES,
     [KV_GUARD] = FLAG_HOLDS,
     [KV_IMPORT] = FLAG_EXACT,
+    [KV_TOUCH] = FLAG_COPIED | FLAG_EXPIRES,
 };
 
 static bool type_valid(unsigned type)
@@ -45,7 +47,12 @@ static bool has_revisions(const struct kv_result *result)
 
 static bool has_copied(const struct kv_result *result)
 {
-    return result->type == KV_SET && result->copied_bytes > 0;
+    return (flags_of[result->type] & FLAG_COPIED) && result->copied_bytes > 0;
+}
+
+static bool has_time_left(const struct kv_result *result)
+{
+    return (flags_of[result->type] & FLAG_EXPIRES) && result->left_ms > 0;
 }
 
 static bool has_view(const struct kv_result *result)
@@ -67,10 +74,13 @@ static bool has_value(const struct kv_result *result)
 static size_t op_result_size(const struct kv_result *result)
 {
     size_t size = 2 * sizeof(uint8_t);
+    ASSERT(type_valid(result->type));
     if (has_revisions(result))
         size += 3 * sizeof(uint64_t);
     if (has_copied(result))
         size += sizeof(uint32_t);
+    if (has_time_left(result))
+        size += sizeof(uint64_t);
     if (result->type == KV_DELETE)
         size += sizeof(uint64_t);
     if (result->type == KV_REVERT)
@@ -89,9 +99,9 @@ static void write_op_result(struct writer *writer, const struct kv_result *resul
     unsigned flags = flag_if(result->holds, FLAG_HOLDS) | flag_if(result->created, FLAG_CREATED) |
                      flag_if(has_copied(result), FLAG_COPIED) | flag_if(result->exact, FLAG_EXACT) |
                      flag_if(result->deferred, FLAG_DEFERRED) |
+                     flag_if(has_time_left(result), FLAG_EXPIRES) |
                      flag_if(result->more && !result->deferred, FLAG_MORE);
 
-    ASSERT(type_valid(result->type));
     write_u8(writer, (uint8_t)result->type);
     write_u8(writer, (uint8_t)(flags & flags_of[result->type]));
     if (has_revisions(result)) {
@@ -101,6 +111,8 @@ static void write_op_result(struct writer *writer, const struct kv_result *resul
     }
     if (has_copied(result))
         write_u32(writer, (uint32_t)result->copied_bytes);
+    if (has_time_left(result))
+        write_u64(writer, result->left_ms);
     if (result->type == KV_DELETE)
         write_u64(writer, result->deleted);
     if (result->type == KV_REVERT) {
@@ -154,6 +166,11 @@ static bool read_op_result(struct reader *reader, struct kv_result *out)
     if (flags & FLAG_COPIED) {
         out->copied_bytes = read_u32(reader);
         if (out->copied_bytes == 0)
+            return false;
+    }
+    if (flags & FLAG_EXPIRES) {
+        out->left_ms = read_u64(reader);
+        if (out->left_ms == 0)
             return false;
     }
     if (type == KV_DELETE)
@@ -213,6 +230,14 @@ static bool result_err_valid(enum err err)
            err == ERR_KEY_NOT_FOUND;
 }
 
+/* The result of a failed command has one number whose meaning depends on the error. */
+static uint64_t failure_detail(const struct command_result *result)
+{
+    if (result->err == ERR_CONDITION_FAILED)
+        return result->failed_revision;
+    return result->err == ERR_OUT_OF_RANGE ? result->failed_left_ms : 0;
+}
+
 struct blob *result_encode(const struct command_result *result)
 {
     bool ok = result->err == OK;
@@ -232,7 +257,7 @@ struct blob *result_encode(const struct command_result *result)
     write_u64(&writer, result->index);
     write_u64(&writer, result->term);
     if (!ok)
-        write_u64(&writer, result->err == ERR_CONDITION_FAILED ? result->failed_revision : 0);
+        write_u64(&writer, failure_detail(result));
     for (uint32_t i = 0; ok && i < result->n; i++)
         write_op_result(&writer, &result->results[i]);
     ASSERT(writer.left == 0);
@@ -273,7 +298,8 @@ enum err result_decode(struct slice bytes, struct kv_result *results, struct com
         return read_op_results(&reader, n_or_failed_op, results) ? OK : ERR_CORRUPT;
     }
     out->failed_op = n_or_failed_op;
-    out->failed_revision = read_u64(&reader);
+    *(out->err == ERR_OUT_OF_RANGE ? &out->failed_left_ms : &out->failed_revision) =
+        read_u64(&reader);
     if (!reader_ended(&reader) || out->failed_op >= PROGRAM_OPS_MAX)
         return ERR_CORRUPT;
     if (out->err != ERR_CONDITION_FAILED && out->failed_revision != 0)

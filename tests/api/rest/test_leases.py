@@ -64,18 +64,16 @@ class Leases(SharedCluster):
             begun = time.monotonic()
             db.touch("touch/a", 1)
             with db.watch("touch/", from_revision=revision + 1) as watch:
-                self.assertEqual([event.type for event in next(iter(watch)).events], ["delete"])
+                self.assertEqual([(event.type, event.expired) for event in next(iter(watch)).events], [("delete", True)])
             self.assertGreaterEqual(time.monotonic() - begun, 1)
             self.assertFalse(db.touch("touch/a", 1))
 
-    def test_only_a_key_with_its_own_ttl_can_be_touched(self):
+    def test_a_key_with_a_shared_lease_cannot_be_touched(self):
         node = self.cluster.nodes[2]
         bind(node, "untouched/shared", grant(node, "1h"))
         with node.client() as db:
-            db.put("untouched/permanent", "1")
             db.put("untouched/own", "1", ttl=3600)
-            for key, code, hint in (("shared", "bad_request", "keepalive"), ("permanent", "bad_request", "put the key again with a ttl"),
-                                    ("absent", "key_not_found", "expired")):
+            for key, code, hint in (("shared", "bad_request", "keepalive"), ("absent", "key_not_found", "expired")):
                 with self.assertRaises(holdfast.Error) as refused:
                     db.batch([op.touch("untouched/own", 7200), op.touch("untouched/" + key, 60)])
                 self.assertEqual(refused.exception.code, code)
@@ -83,6 +81,48 @@ class Leases(SharedCluster):
             self.assertEqual(db.list("untouched/own")[0].ttl, 3600)
         for target in "/touch?key=a", "/touch?ttl=1h", "/touch?key=a&ttl=keep", "/locks/a?ttl=keep":
             self.assertEqual(node.request("POST", target).status, 400, target)
+
+    def test_results_and_the_error_out_of_range_have_the_time_left(self):
+        for i, node in enumerate(self.cluster.nodes):
+            counter, permanent = f"left/counter{i}", f"left/permanent{i}"
+            with node.client() as db:
+                db.batch([op.add(counter, -1), op.put(permanent, "x")])
+                results = db.batch([op.add(counter, max=0, ttl=3600), op.get(counter), op.get(permanent),
+                                    op.put("left/set", "1", ttl=60)]).results
+                self.assertEqual([result.ttl for result in results], [3600, 3600, None, 60])
+                wait_for("a read-only batch sees time pass", lambda: 3000 < db.batch([op.get(counter)]).results[0].ttl < 3599.9)
+                with self.assertRaises(holdfast.OutOfRange) as refused:
+                    db.add(counter, max=0, ttl=7200)
+                self.assertTrue(3000 < refused.exception.ttl < 3600, refused.exception.ttl)
+                self.assertTrue(db.touch(permanent, 7200))
+                self.assertEqual([(item.text, item.version, item.ttl) for item in db.list(permanent)], [("x", 2, 7200)])
+
+    def test_the_history_shows_that_a_lease_ran_out(self):
+        node = self.cluster.nodes[0]
+        with node.client() as db:
+            wait_for("the key is put in time", lambda: node.put("why/a", b"1", f"?lease={grant(node, '1s')}").status == 200)
+            wait_for("the key is gone", lambda: db.get("why/a") is None)
+            self.assertEqual([change.expired for change in db.history("why/a")], [True, False])
+        self.assertIn("why/a\t(expired)", run("history", "why/a", f"--endpoints={node.url}", "--timeout=60s")[1])
+
+    def test_etcd_accepts_the_lease_of_a_key_with_a_ttl(self):
+        node = self.cluster.nodes[1]
+
+        def etcd(path, **body):
+            response = node.request("POST", "/v3/" + path, json.dumps(body))
+            self.assertEqual(response.status, 200, response)
+            return response.json()
+
+        key = "ZXRjZC9h"  # etcd/a
+        node.put("etcd/a", b"1", "?ttl=1h")
+        lease = etcd("kv/range", key=key)["kvs"][0]["lease"]
+        shown = etcd("lease/timetolive", ID=lease, keys=True)
+        self.assertEqual((shown["grantedTTL"], shown["keys"], int(shown["TTL"]) > 3000), ("3600", [key], True))
+        self.assertEqual(etcd("lease/keepalive", ID=lease)["result"]["TTL"], "3600")
+        etcd("kv/put", key=key, value="Mg==", lease=lease)
+        etcd("lease/revoke", ID=lease)
+        self.assertEqual(node.get("etcd/a").status, 404)
+        self.assertEqual(etcd("lease/timetolive", ID=lease)["TTL"], "-1")
 
     def test_a_write_can_keep_the_ttl(self):
         node = self.cluster.nodes[0]
@@ -100,7 +140,7 @@ class Leases(SharedCluster):
         for line, status, output, ttl in (
                 ("touch cli/a --ttl=1h", 1, "there is no key", None), ("put cli/a 1 --ttl=1h", 0, "created", 3600),
                 ("touch cli/a --ttl=2h", 0, "touched", 7200), ("put cli/a 2 --ttl=keep", 0, "updated", 7200),
-                ("batch touch cli/a ttl=3h set cli/a 3 ttl=keep", 0, "touch cli/a: touched", 10800),
+                ("batch touch cli/a ttl=3h set cli/a 3 ttl=keep", 0, "touch cli/a (10800000 ms left): touched", 10800),
                 ("touch cli/a", 2, "--ttl=30s", 10800)):
             got = run(*line.split(), f"--endpoints={node.url}", "--timeout=60s")
             self.assertEqual((got[0], output in got[1]), (status, True), got)
@@ -131,7 +171,8 @@ class Leases(SharedCluster):
         response = nodes[2].request("DELETE", f"/leases/{lease}")
         self.assertEqual(response.json(), {"lease": lease, "deleted": 5, "revision": response.json()["revision"]})
         changes = nodes[2].request("GET", f"/watch?prefix=revoked/&from_revision={revision + 1}&wait=30s").json()["changes"]
-        self.assertEqual([[event["type"] for event in change["events"]] for change in changes], [["delete"] * 5])
+        self.assertEqual([[(event["type"], "expired" in event) for event in change["events"]] for change in changes],
+                         [[("delete", False)] * 5])
         for method, path in ("DELETE", ""), ("GET", ""), ("POST", "/keepalive"):
             response = nodes[0].request(method, f"/leases/{lease}{path}")
             self.assertEqual((response.status, response.code()), (404, "no_such_lease"))

@@ -185,7 +185,8 @@ static struct blob *put_with_ttl(uint64_t ttl_ms)
 static bool has_ended(struct cluster *cluster, void *arg)
 {
     (void)arg;
-    return statemachine_lease(node_statemachine(leading(cluster)), LEASE) == NULL;
+    struct lease lease;
+    return statemachine_read_lease(node_statemachine(leading(cluster)), LEASE, &lease) != OK;
 }
 
 /* All nodes restart each time.  The grant comes at any point between two entries of the lease
@@ -269,15 +270,72 @@ TEST(the_lease_clock_costs_few_entries_and_none_without_silent_leases)
             commit(cluster, command_encode_program(puts, KEYS));
     }
     ck_assert_uint_le(entries_during(cluster, LONG_TTL_MS - 1000), 25);
-    for (const struct lease *lease = statemachine_lease(node_statemachine(leading(cluster)), LEASE);
-         (lease = statemachine_next_lease(node_statemachine(leading(cluster)), lease->info.id)) !=
-         NULL;)
-        ck_assert(lease->renewal == LEASE_TIMED && lease->silent_since_ms < LONG_TTL_MS / 10);
     commit(cluster, command_encode_program(
                         &(struct kv_op){ KV_DELETE, SCOPE_PREFIX, .key = slice_text("k") }, 1));
     commit(cluster, command_encode_end_lease(LEASE));
     cluster_run(cluster, 5000);
     ck_assert_uint_eq(entries_during(cluster, LONG_TTL_MS), 0);
+    op_clear(&keepalive);
+    cluster_free(cluster);
+}
+
+TEST(a_key_that_is_put_every_second_costs_one_entry_for_each_put)
+{
+    struct cluster *cluster = start_three(1);
+    raft_index before = statemachine_applied(node_statemachine(leading(cluster)));
+    for (uint64_t i = 0; i < 15; i++) {
+        const struct kv_op put = { KV_SET, .key = slice_text("k"), .lease = 100 + i,
+                                   .ttl_ms = 2000 };
+        commit(cluster, command_encode_program(&put, 1));
+        cluster_run(cluster, 1000);
+    }
+    ck_assert_uint_le(statemachine_applied(node_statemachine(leading(cluster))) - before, 16);
+    cluster_free(cluster);
+}
+
+/* The log is idle for most of the time, so the new leader must count from its last entry. */
+TEST(an_election_does_not_delay_the_expiry_of_a_key)
+{
+    struct cluster *cluster = start_three(1);
+    uint64_t sent_ms = cluster_now(cluster);
+    commit(cluster, put_with_ttl(LONG_TTL_MS));
+    cluster_run(cluster, 3500);
+    cluster_crash(cluster, (uint32_t)cluster_await_leader(cluster), 0);
+    ck_assert(cluster_run_until(cluster, has_ended, NULL, LONG_TTL_MS));
+    ck_assert_uint_ge(cluster_now(cluster) - sent_ms, LONG_TTL_MS);
+    ck_assert_uint_le(cluster_now(cluster) - sent_ms, LONG_TTL_MS + 100);
+    cluster_free(cluster);
+}
+
+TEST(a_lease_can_be_renewed_after_an_election_that_outlasts_it)
+{
+    struct cluster *cluster = start_three(1);
+    struct op keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE };
+    commit(cluster, command_encode_lease(&(struct lease_info){ .id = LEASE, .ttl_ms = TTL_MS }));
+    cluster_run(cluster, 100);
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_isolate(cluster, i, true);
+    cluster_run(cluster, 3 * TTL_MS);
+    for (uint32_t i = 0; i < 3; i++)
+        cluster_isolate(cluster, i, false);
+    uint32_t leader = (uint32_t)cluster_await_leader(cluster);
+    cluster_run(cluster, TTL_MS / 4);
+    run_op(cluster, leader, &keepalive);
+    op_clear(&keepalive);
+    cluster_free(cluster);
+}
+
+TEST(a_keepalive_restarts_the_ttl_of_a_key)
+{
+    struct cluster *cluster = start_three(1);
+    struct op keepalive = { .type = OP_KEEPALIVE, .keepalive.lease = LEASE };
+    commit(cluster, put_with_ttl(TTL_MS));
+    for (uint32_t node = 0; node < 3; node++) {
+        ck_assert(!cluster_run_until(cluster, has_ended, NULL, TTL_MS - 100));
+        run_op(cluster, node, &keepalive);
+        ck_assert_uint_eq(keepalive.keepalive.ttl_ms, TTL_MS);
+    }
+    ck_assert(cluster_run_until(cluster, has_ended, NULL, TTL_MS + 100));
     op_clear(&keepalive);
     cluster_free(cluster);
 }

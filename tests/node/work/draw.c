@@ -71,7 +71,7 @@ void request_for_each_key(struct draw *draw, struct request *request, struct kv_
     for (uint32_t i = 0; i < n; i++) {
         steps[i] = step;
         steps[i].key = dataset_key(draw->data, draw->copy * n + i);
-        if (step.type == KV_SET && step.ttl_ms > 0)
+        if (step.ttl_ms > 0)
             steps[i].lease = dataset_new_id(draw->data);
     }
     set_program(request, n);

@@ -56,7 +56,8 @@ static void puts_that_keep_the_value(struct draw *draw, struct request *request)
 
 static void additions(struct draw *draw, struct request *request)
 {
-    request_for_each_key(draw, request, (struct kv_op){ .type = KV_ADD }, draw_steps(draw, false));
+    const struct kv_op add = { KV_ADD, .ttl_ms = draw_flag(draw, "ttl") ? LEASE_TTL_MAX_MS : 0 };
+    request_for_each_key(draw, request, add, draw_steps(draw, false));
 }
 
 static void touches(struct draw *draw, struct request *request)

@@ -95,10 +95,10 @@ void real_leases_turn(struct real_world *w, const struct real_node *m)
         proposals[i] =
             (struct proposal){ node->term,
                                applied >= node->commit && !node->modes.stopping ? w->now_us : 0 };
-    /* An expiry that follows a touch fails, so only the state tells. */
+    /* A COMMAND_EXPIRE names no keys, so only the state shows whether the key has expired. */
     if (leases[TOUCHED].granted && leases[TOUCHED].ended_us == 0 && !m->corrupted &&
         applied >= leases[TOUCHED].index &&
-        statemachine_lease(node->sm, leases[TOUCHED].id) == NULL)
+        statemachine_read_lease(node->sm, leases[TOUCHED].id, &(struct lease){ 0 }) == ERR_NO_LEASE)
         end(w, TOUCHED);
 }
 

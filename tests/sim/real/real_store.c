@@ -127,6 +127,8 @@ void real_store_committed(struct real_world *w, const struct record *record)
         command_decode(record->payload, ops, &command) == OK) {
         result = model_apply(&store->model, record);
         count_entry(w, &command, compacted);
+    } else {
+        store->model.clock_ms += record->elapsed_ms;
     }
     store->after[++store->last] =
         (struct real_entry){ result, store->model.revision, store->model.compacted,

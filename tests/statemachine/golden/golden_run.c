@@ -55,9 +55,13 @@ static void apply(enum raft_kind kind, struct blob *payload)
         machine_flush_if_needed(&run.m);
         machine_crash(&run.m, 0);
     }
-    const struct record entry = {
-        index, run.term, kind, run.time_ms, blob_slice(payload), run.cost
-    };
+    const struct record entry = { index,
+                                  run.term,
+                                  kind,
+                                  run.time_ms,
+                                  blob_slice(payload),
+                                  run.cost,
+                                  .elapsed_ms = 100 * (index % 5) };
     unsigned char header[RECORD_HEADER_SIZE];
     record_encode_header(&entry, header); /* its checksum covers the payload */
     run.commands = checksum(run.commands, slice_of(header, sizeof header));

@@ -210,7 +210,7 @@ static struct blob *any_lease_command(void)
     case 4:
         return command_encode_renew_lease(lease.id);
     case 5:
-        return command_encode_lease_time(1 + below(3000), 1);
+        return command_encode_expire();
     default:
         lease.ttl_ms = PICK_OF(uint64_t, 1000, 30000, 9000000000000);
         return command_encode_lease(&lease);
@@ -691,7 +691,7 @@ static void times_to_live(void)
         struct slice key = slice_text(keys[below(4)]);
         uint64_t ttl_ms = 1000 + below(3000), kind = below(8);
         if (kind == 0)
-            run_command(command_encode_lease_time(ttl_ms, run.result.index + 1 - one_in(2)));
+            run_command(command_encode_expire());
         else if (kind == 1)
             run_command(any_command());
         else if (kind < 4)
@@ -701,7 +701,8 @@ static void times_to_live(void)
                                    .lease = 1000 + i,
                                    .ttl_ms = ttl_ms });
         else if (kind < 6)
-            run_op((struct kv_op){ .type = KV_TOUCH, .key = key, .ttl_ms = ttl_ms });
+            run_op((struct kv_op){
+                .type = KV_TOUCH, .key = key, .lease = 1000 + i, .ttl_ms = ttl_ms });
         else
             run_op((struct kv_op){
                 .type = kind == 6 ? KV_SET : KV_ADD, .key = key, .keep_lease = true });

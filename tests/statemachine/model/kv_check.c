@@ -145,7 +145,12 @@ void check_result(const struct model *model, struct slice command, struct slice 
     EXPECT_EQ(got->replayed, wanted.replayed);
     EXPECT_EQ(got->failed_op, wanted.failed_op);
     EXPECT_EQ(got->failed_revision, wanted.failed_revision);
+    EXPECT_EQ(got->failed_left_ms, wanted.failed_left_ms);
     EXPECT_EQ(got->n, wanted.n);
+    /* The time left in a read-only program depends on when the program ran. */
+    for (uint32_t i = 0; wanted.index != 0 && i < got->n; i++)
+        if (!wanted.results[i].deferred)
+            EXPECT_EQ(got->results[i].left_ms, wanted.results[i].left_ms);
     for (uint32_t i = 0; i < got->n; i++)
         check_operation(model, &ops[i], &got->results[i], wanted.results[i]);
 }
@@ -206,7 +211,9 @@ static bool step_list(struct checked_read *read, const struct model *model, stru
 static void add_change(const struct model *model, const struct model_change *change,
                        const struct changes_query *query, uint64_t horizon, struct kv_page *page)
 {
-    struct kv_change out = { .item = change->item, .deleted = change->deleted };
+    struct kv_change out = { .item = change->item,
+                             .deleted = change->deleted,
+                             .expired = change->expired };
     uint64_t revision = change->at.revision;
     if (!kv_range_contains(query->lower, query->upper, change->item.key) ||
         !model_matches(query->match, change->item.key))
@@ -410,7 +417,9 @@ void check_lease_keys(const struct model *model, struct statemachine *sm, uint64
             EXPECT(kv_page_next(&got.items, &at, &item) && slice_equal(item.key, wanted->key));
     }
     EXPECT(at == got.items.size && !got.more);
-    EXPECT_EQ(statemachine_lease(sm, id)->n_keys, got.n);
+    struct lease lease;
+    EXPECT_EQ(statemachine_read_lease(sm, id, &lease), OK);
+    EXPECT_EQ(lease.n_keys, got.n);
     list_result_clear(&got);
 }
 

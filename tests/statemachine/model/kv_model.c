@@ -172,12 +172,36 @@ static struct lease_info *find_lease(struct model *model, uint64_t id)
 static void add_lease(struct model *model, struct lease_info lease)
 {
     ASSERT(model->leases.n < MODEL_LEASES_MAX);
+    model->leases.started_ms[model->leases.n] = model->clock_ms;
     model->leases.at[model->leases.n++] = lease;
+}
+
+static uint64_t *start_of(struct model *model, const struct lease_info *lease)
+{
+    return &model->leases.started_ms[lease - model->leases.at];
 }
 
 static void drop_lease(struct model *model, struct lease_info *lease)
 {
     *lease = model->leases.at[--model->leases.n];
+    *start_of(model, lease) = model->leases.started_ms[model->leases.n];
+}
+
+/* Returns 0 unless `id` is a key's own lease. */
+static uint64_t time_left(struct model *model, uint64_t id)
+{
+    const struct lease_info *lease = find_lease(model, id);
+    if (lease == NULL || !lease->single)
+        return 0;
+    uint64_t end_ms = *start_of(model, lease) + lease->ttl_ms;
+    return end_ms > model->clock_ms ? end_ms - model->clock_ms : 1;
+}
+
+static void restart_lease(struct model *model, struct lease_info *lease, uint64_t ttl_ms)
+{
+    lease->ttl_ms = ttl_ms;
+    *start_of(model, lease) = model->clock_ms;
+    model->charged += deadline_charge();
 }
 
 /* The lease of a key with a time to live ends after the entry in which the key leaves it. */
@@ -291,6 +315,7 @@ static void put(struct run *run, struct slice key, struct slice value, uint64_t 
     result->revision = item->revision;
     result->create_revision = item->create_revision;
     result->version = item->version;
+    result->own_lease = lease;
 }
 
 static void return_value(struct run *run, struct slice value, struct kv_result *result)
@@ -304,8 +329,7 @@ static enum err prepare_lease(struct run *run, const struct kv_op *op)
     if (op->ttl_ms != 0 && lease != NULL)
         return ERR_BAD_REQUEST;
     if (op->ttl_ms != 0)
-        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true,
-                                                   .granted = run->result.index });
+        add_lease(run->model, (struct lease_info){ op->lease, op->ttl_ms, .single = true });
     else if (op->lease != 0 && (lease == NULL || lease->single))
         return ERR_NO_LEASE;
     return OK;
@@ -314,7 +338,8 @@ static enum err prepare_lease(struct run *run, const struct kv_op *op)
 static enum err run_set(struct run *run, const struct kv_op *op, const struct kv_item *old,
                         struct kv_result *result)
 {
-    enum err err = prepare_lease(run, op);
+    bool stays_bound = op->ttl_ms == 0 && old != NULL && old->lease == op->lease;
+    enum err err = stays_bound ? OK : prepare_lease(run, op);
     if (err != OK)
         return err;
     result->copied_bytes = op->keep_value ? old->value.size : 0;
@@ -327,10 +352,14 @@ static enum err run_touch(struct run *run, const struct kv_op *op, const struct 
                           struct kv_result *result)
 {
     struct lease_info *lease = item != NULL ? find_lease(run->model, item->lease) : NULL;
+    if (item != NULL && item->lease == 0 && op->lease != 0) {
+        struct kv_op put_again = *op;
+        put_again.keep_value = true;
+        return run_set(run, &put_again, item, result);
+    }
     if (lease == NULL || !lease->single)
         return item == NULL ? ERR_KEY_NOT_FOUND : ERR_BAD_REQUEST;
-    lease->ttl_ms = op->ttl_ms;
-    lease->granted = run->result.index;
+    result->own_lease = item->lease;
     result->revision = item->revision;
     result->create_revision = item->create_revision;
     result->version = item->version;
@@ -358,13 +387,16 @@ static enum err run_add(struct run *run, const struct kv_op *op, const struct kv
     if (!integer_of(old, &sum))
         return ERR_NO_INTEGER;
     sum += (int64_t)op->number;
-    if (sum > (op->has_max ? op->max : INT64_MAX) || sum < (op->has_min ? op->min : INT64_MIN))
+    if (sum > (op->has_max ? op->max : INT64_MAX) || sum < (op->has_min ? op->min : INT64_MIN)) {
+        run->result.failed_left_ms = old != NULL ? time_left(run->model, old->lease) : 0;
         return ERR_OUT_OF_RANGE;
-    enum err err = old == NULL ? prepare_lease(run, op) : OK;
+    }
+    bool takes_lease = old == NULL || (old->lease == 0 && op->ttl_ms != 0);
+    enum err err = takes_lease ? prepare_lease(run, op) : OK;
     if (err != OK)
         return err;
     snprintf(text, sizeof text, "%" PRId64, (int64_t)sum);
-    put(run, op->key, slice_text(text), old != NULL ? old->lease : op->lease, result);
+    put(run, op->key, slice_text(text), takes_lease ? op->lease : old->lease, result);
     return_value(run, slice_text(text), result);
     return OK;
 }
@@ -471,6 +503,7 @@ static enum err run_get(struct run *run, const struct kv_op *op, const struct kv
         kv_page_add(&list.items, item);
     return_value(run, kv_page_slice(&list.items), result);
     result->more = list.more;
+    result->own_lease = op->scope == SCOPE_KEY && item != NULL ? item->lease : 0;
     list_result_clear(&list);
     return OK;
 }
@@ -665,6 +698,17 @@ static enum err check_guards(struct run *run)
     return OK;
 }
 
+/* Touches take effect at the end of a program, and all results show the time left after that. */
+static void finish_times(struct run *run)
+{
+    struct model *model = run->model;
+    for (uint32_t i = 0; i < run->command.n; i++)
+        if (run->results[i].type == KV_TOUCH)
+            restart_lease(model, find_lease(model, run->results[i].own_lease), run->ops[i].ttl_ms);
+    for (uint32_t i = 0; i < run->command.n; i++)
+        run->results[i].left_ms = time_left(model, run->results[i].own_lease);
+}
+
 static enum err run_program(struct run *run)
 {
     struct model *model = run->model;
@@ -676,11 +720,13 @@ static enum err run_program(struct run *run)
     }
     if (err == OK)
         err = run_ops(run, model->quota);
-    if (err == OK)
-        run->result.n = run->command.n;
-    else
+    if (err != OK) {
         undo(run, &leases);
-    return err;
+        return err;
+    }
+    run->result.n = run->command.n;
+    finish_times(run);
+    return OK;
 }
 
 static enum err run_grant(struct run *run)
@@ -689,7 +735,7 @@ static enum err run_grant(struct run *run)
     uint64_t charge = state_row_charge(TABLE_LEASES, LEASE_ID_SIZE, LEASE_ROW_SIZE);
     if (run->model->charged + charge > run->model->charge_limit)
         return ERR_NO_SPACE;
-    if (old != NULL && old->ttl_ms != asked->ttl_ms)
+    if (old != NULL && (old->single || old->ttl_ms != asked->ttl_ms))
         return ERR_BAD_REQUEST;
     run->model->charged += charge;
     if (old == NULL)
@@ -715,9 +761,53 @@ static enum err run_revoke(struct run *run)
         if (run->command.if_unused)
             return ERR_CONDITION_FAILED;
         change(run, item->key, NULL, 0);
+        model->changes[model->n_changes - 1].expired = asked->granted != 0;
         run->results[0].deleted++;
     }
     drop_lease(model, lease);
+    run->result.n = 1;
+    return OK;
+}
+
+static enum err run_renew(struct model *model, uint64_t id)
+{
+    struct lease_info *lease = find_lease(model, id);
+    if (lease != NULL && lease->single)
+        restart_lease(model, lease, lease->ttl_ms);
+    return lease != NULL ? OK : ERR_NO_LEASE;
+}
+
+/* The key whose own time to live ran out first, by a margin of a thousandth; NULL: none has. */
+static const struct kv_item *first_due(struct run *run)
+{
+    struct model *model = run->model;
+    const struct kv_item *first = NULL;
+    uint64_t first_ms = model->clock_ms;
+    for (size_t i = 0; i < model->n_keys; i++) {
+        const struct kv_item *item = item_at(model, run->now, i);
+        const struct lease_info *lease = item != NULL ? find_lease(model, item->lease) : NULL;
+        if (lease == NULL || !lease->single)
+            continue;
+        uint64_t end_ms = *start_of(model, lease) + lease->ttl_ms + lease->ttl_ms / 1000;
+        if (end_ms < first_ms ||
+            (first != NULL && end_ms == first_ms && item->lease < first->lease)) {
+            first = item;
+            first_ms = end_ms;
+        }
+    }
+    return first;
+}
+
+static enum err run_expire(struct run *run)
+{
+    const struct kv_item *item;
+    run->results[0] = (struct kv_result){ .type = KV_DELETE };
+    for (size_t bytes = 0; bytes < 64 * 1024 && (item = first_due(run)) != NULL;) {
+        bytes += item->key.size;
+        change(run, item->key, NULL, 0);
+        run->model->changes[run->model->n_changes - 1].expired = true;
+        run->results[0].deleted++;
+    }
     run->result.n = 1;
     return OK;
 }
@@ -763,6 +853,10 @@ static enum err run_command(struct run *run)
         return run_grant(run);
     case COMMAND_END_LEASE:
         return run_revoke(run);
+    case COMMAND_RENEW_LEASE:
+        return run_renew(run->model, run->command.lease.id);
+    case COMMAND_EXPIRE:
+        return run_expire(run);
     case COMMAND_COMPACT:
         return run_compact(run->model, run->command.revision);
     case COMMAND_LIMITS:
@@ -802,6 +896,7 @@ struct blob *model_apply(struct model *model, const struct record *entry)
     struct run *run = run_begin(model, entry->payload, model->revision, model->compacted);
     const struct idempotency *idempotency = &run->command.idempotency;
     const struct model_saved *saved = find_saved(model, idempotency->key);
+    model->clock_ms += entry->elapsed_ms;
     run->result.index = entry->index;
     run->result.term = entry->term;
     if (saved != NULL && saved->fingerprint != idempotency->fingerprint) {

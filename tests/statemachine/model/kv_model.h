@@ -1,8 +1,8 @@
 /* kv_model.h - the meaning of commands and reads, in the simplest form: a list of all changes.
  *
  * The model never forgets a version, so one model answers for replicas at any index and any view.
- * It knows programs, leases, compactions, idempotency keys, the charge limit and the quota.  It
- * does not know permissions, size limits of results, the end of an idempotency window, or the
+ * It knows programs, leases, expiry, compactions, idempotency keys, the charge limit and the quota.
+ * It does not know permissions, size limits of results, the end of an idempotency window, or the
  * charges of stored results, roles and tokens. */
 #ifndef HOLDFAST_TESTS_KV_MODEL_H
 #define HOLDFAST_TESTS_KV_MODEL_H
@@ -16,7 +16,7 @@ enum { MODEL_LEASES_MAX = 256, MODEL_SAVED_MAX = 64 };
 struct model_change {
     struct kv_position at;
     struct kv_item item; /* of a delete: only key and revision */
-    bool deleted;
+    bool deleted, expired;
     size_t previous; /* the key's change before this one: its index + 1; 0: none */
     struct blob *value;
 };
@@ -28,6 +28,7 @@ struct model_key {
 
 struct model_leases {
     struct lease_info at[MODEL_LEASES_MAX];
+    uint64_t started_ms[MODEL_LEASES_MAX]; /* of a key's own lease: when it was put or touched */
     size_t n;
 };
 
@@ -41,6 +42,7 @@ struct model {
     struct model_key *keys;       /* all that ever existed, in order */
     size_t n_changes, n_keys;
     uint64_t revision, compacted;
+    uint64_t clock_ms; /* the sum of `elapsed_ms` over all entries */
     uint64_t charged, charge_limit, data_bytes, quota;
     struct model_leases leases;
     struct model_saved saved[MODEL_SAVED_MAX];

@@ -6,7 +6,7 @@
 
 #include <sys/param.h>
 
-enum { OPS_MAX = 100, TTL_MS = 5000 };
+enum { OPS_MAX = 100 };
 
 uint64_t random_next(uint64_t *state)
 {
@@ -163,7 +163,7 @@ static void choose_set(struct kv_random *random, const struct model *model, stru
         op->lease = lease;
     if (kind == 3) {
         op->lease = random_one_in(random, 30) ? lease : random->next_lease++;
-        op->ttl_ms = TTL_MS;
+        op->ttl_ms = RANDOM_TTL_MS;
     }
 }
 
@@ -206,7 +206,7 @@ static void choose_expiry(struct kv_random *random, const struct model *model, s
 {
     bool is_own = model->leases.n < MODEL_LEASES_MAX / 4 && random_one_in(random, 2);
     op->lease = is_own ? random->next_lease++ : random_lease(random, model);
-    op->ttl_ms = is_own ? TTL_MS : 0;
+    op->ttl_ms = is_own ? RANDOM_TTL_MS : 0;
 }
 
 static struct slice random_prefix(struct kv_random *random)
@@ -257,14 +257,21 @@ static struct kv_op random_ttl_op(struct kv_random *random, const struct model *
 {
     static const enum kv_op_type types[] = { KV_TOUCH, KV_TOUCH, KV_SET, KV_ADD };
     struct kv_op op = { PICK(random, types), .key = random_key(random) };
-    for (int tries = 0; tries < 8 && (latest(model, op.key) == NULL ||
-                                      latest(model, op.key)->lease <= RANDOM_LEASES);
+    int tries_max = random_one_in(random, 4) ? 0 : 8;
+    for (int tries = 0; tries < tries_max && (latest(model, op.key) == NULL ||
+                                              latest(model, op.key)->lease <= RANDOM_LEASES);
          tries++)
         op.key = random_key(random);
     op.keep_lease = op.type != KV_TOUCH;
-    op.ttl_ms = op.type == KV_TOUCH ? TTL_MS + random_below(random, 100) : 0;
+    op.ttl_ms = op.type == KV_TOUCH ? RANDOM_TTL_MS + random_below(random, 100) : 0;
     if (op.type == KV_SET)
         op.value = random_value(random);
+    if (op.type == KV_TOUCH && model->leases.n < MODEL_LEASES_MAX / 4)
+        op.lease = random->next_lease++;
+    if (op.type == KV_SET && latest(model, op.key) != NULL && random_one_in(random, 2)) {
+        op.keep_lease = false;
+        op.lease = latest(model, op.key)->lease;
+    }
     return op;
 }
 
@@ -381,9 +388,12 @@ struct blob *random_command(struct kv_random *random, const struct model *model)
         return command_encode_compact(random_revision(random, model));
     if (random_one_in(random, 30))
         return random_revocation(random, model);
+    if (random_one_in(random, 20))
+        return random_one_in(random, 4) ? command_encode_renew_lease(random_lease(random, model))
+                                        : command_encode_expire();
     if (!random_one_in(random, 20))
         return random_program(random, model);
     struct lease_info lease = { .id = 1 + random_below(random, RANDOM_LEASES) };
-    lease.ttl_ms = TTL_MS + (uint64_t)random_one_in(random, 10);
+    lease.ttl_ms = RANDOM_TTL_MS + (uint64_t)random_one_in(random, 10);
     return command_encode_lease(&lease);
 }

@@ -8,6 +8,7 @@
 #include "kv_model.h"
 
 enum { RANDOM_KEYS_MAX = 64, RANDOM_LEASES = 4 /* granted leases have the ids from 1 to this */ };
+enum { RANDOM_TTL_MS = 5000 };
 
 struct kv_random {
     uint64_t state;

@@ -72,7 +72,7 @@ static struct {
     uint64_t reads_deferred, rollbacks, retries_after_compaction, hot_keys;
     uint64_t clocks_behind, histories_compacted;
     uint64_t reverted, reverts_skipped, over_quota, over_charge_limit, claims, pops, touches;
-    uint64_t levels, patterns, readers, past_counts;
+    uint64_t levels, patterns, readers, past_counts, expired_keys;
 } seen;
 
 static bool one_in(struct world *world, uint64_t n)
@@ -113,6 +113,8 @@ static void append(struct world *world, struct blob *payload /* takes; NULL: a n
     entry->payload = payload;
     entry->record =
         (struct record){ index, 1 + index / 100, RAFT_NOOP, next_time(world), .payload = { 0 } };
+    entry->record.elapsed_ms =
+        one_in(world, 4) ? random_below(&world->random, RANDOM_TTL_MS / 2) : 0;
     if (payload != NULL) {
         entry->record.kind = RAFT_DATA;
         entry->record.payload = blob_slice(payload);
@@ -178,7 +180,7 @@ static void check_counters(struct world *world, struct replica *replica)
     struct statemachine *sm = replica->sm;
     raft_index applied = statemachine_applied(sm), readable = statemachine_readable(sm);
     const struct entry *entry = &world->log[applied];
-    uint64_t leased_keys, ttls_ms = 0;
+    uint64_t leases = 0, ttls_ms = 0;
     snprintf(check_context, sizeof check_context,
              "HOLDFAST_MODEL_SEED=%" PRIu64 ", replica %d, after entry %" PRIu64, world->seed,
              (int)(replica - world->replicas), applied);
@@ -195,10 +197,10 @@ static void check_counters(struct world *world, struct replica *replica)
     EXPECT_EQ(statemachine_account(sm).data_bytes, entry->data_bytes);
     if (has_limits(world))
         EXPECT_EQ(statemachine_account(sm).charged, entry->charged);
-    EXPECT_EQ(statemachine_count_leases(sm, &leased_keys), entry->leases);
-    for (const struct lease *lease = statemachine_next_lease(sm, 0); lease != NULL;
-         lease = statemachine_next_lease(sm, lease->info.id))
-        ttls_ms += lease->info.ttl_ms;
+    for (struct lease lease = { 0 }; statemachine_read_next_lease(sm, lease.info.id, &lease) == OK;
+         leases++)
+        ttls_ms += lease.info.ttl_ms;
+    EXPECT_EQ(leases, entry->leases);
     EXPECT_EQ(ttls_ms, entry->ttls_ms);
     EXPECT_EQ(statemachine_idempotency_keys(sm), entry->saved_results);
     EXPECT_EQ(statemachine_history_bytes(sm), entry->history_bytes);
@@ -209,10 +211,10 @@ static void check_leases(struct world *world, struct replica *replica)
     uint64_t keys, counted = 0;
     if (statemachine_is_applying(replica->sm))
         return;
-    for (const struct lease *lease = statemachine_next_lease(replica->sm, 0); lease != NULL;
-         lease = statemachine_next_lease(replica->sm, lease->info.id)) {
-        check_lease_keys(&world->model, replica->sm, lease->info.id, budget(world, replica));
-        counted += lease->n_keys;
+    for (struct lease lease = { 0 };
+         statemachine_read_next_lease(replica->sm, lease.info.id, &lease) == OK;) {
+        check_lease_keys(&world->model, replica->sm, lease.info.id, budget(world, replica));
+        counted += lease.n_keys;
     }
     statemachine_count_leases(replica->sm, &keys);
     EXPECT_EQ(keys, counted);
@@ -401,6 +403,8 @@ static void apply_part(struct world *world, struct replica *replica)
             if (result.results[i].type == KV_POP && kv_items_next(&items, &item))
                 ++*(items.size > 0 ? &seen.claims : &seen.pops);
         }
+        if (command_has_type(entry->record.payload, COMMAND_EXPIRE) && result.n > 0)
+            seen.expired_keys += result.results[0].deleted;
         seen.over_quota += result.err == ERR_NO_SPACE && result.needed_bytes == 0;
         seen.over_charge_limit += result.needed_bytes > 0;
         seen.retries_after_compaction += result.replayed && result.revision < entry->compacted;
@@ -721,6 +725,7 @@ static void run_seeds(enum kind kind, bool tiny_budgets, uint64_t share)
     EXPECT(seen.reverted > 0 && seen.reverts_skipped > 0 && seen.claims > 0 && seen.pops > 0);
     EXPECT(seen.over_quota > 0 && seen.over_charge_limit > 0 && seen.touches > 0);
     EXPECT(seen.levels > 0 && seen.patterns > 0 && seen.readers > 0 && seen.past_counts > 0);
+    EXPECT(seen.expired_keys > 0);
 }
 
 TEST_SETTINGS(.before_all = test_log_errors_only,

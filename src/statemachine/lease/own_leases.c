@@ -1,0 +1,414 @@
+/* own_leases.c - stores the leases that belong to one key each, and their deadlines.
+ *
+ * The rows are in TABLE_LEASES.  Their keys begin with the id 0, which no lease has, and a letter:
+ *
+ *   key                     value
+ *   0 'd' <deadline> <id>   empty; these rows sort the leases by deadline
+ *   0 'o' <id>              time to live, start, and the link in the stack of unused leases
+ *   0 't'                   the totals (struct own_totals)
+ *
+ * A transaction that deletes a key may still fail, and the rollback must then give the key its old
+ * deadline back.  So a lease that loses its key is only marked as *unused*, and is removed after
+ * the log entry.  One entry can delete millions of keys, so the unused leases are not listed in
+ * memory. They form a stack that is linked through their own rows.  That needs no disk space, so
+ * deletes work on a full disk.  A rollback undoes the newest change first, so it always needs the
+ * lease at the top of the stack. */
+#include "own_leases.h"
+
+#include "../mvcc/rows.h"
+#include "../mvcc/tables.h"
+#include "../mvcc/tombstones.h"
+#include "../mvcc/work.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/checksum.h>
+#include <holdfast/command_lease.h>
+#include <holdfast/limits.h>
+#include <holdfast/slice.h>
+#include <holdfast/state_store.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_leases.h>
+
+enum {
+    SECTION_DEADLINES = 'd',
+    SECTION_LEASES = 'o',
+    SECTION_TOTALS = 't',
+    SECTION_SIZE = LEASE_ID_SIZE + 1,
+    TOTALS_SIZE = 24,
+    /* An LMDB page holds dozens of leases.  So the rows of two leases probably share a page if the
+     * sequence numbers in their ids (own_lease_id) differ by at most this much. */
+    NEIGHBOUR_DISTANCE = 2,
+};
+
+/* ---- rows */
+
+static struct slice section_key(char section, unsigned char *out)
+{
+    big_endian_put(out, 0, LEASE_ID_SIZE);
+    out[LEASE_ID_SIZE] = (unsigned char)section;
+    return slice_of(out, SECTION_SIZE);
+}
+
+static struct slice lease_key(uint64_t id, unsigned char out[OWN_LEASE_KEY_SIZE])
+{
+    big_endian_put(out + section_key(SECTION_LEASES, out).size, id, LEASE_ID_SIZE);
+    return slice_of(out, OWN_LEASE_KEY_SIZE);
+}
+
+static uint64_t stored_deadline_ms(const struct own_lease *lease)
+{
+    return lease->started_ms + lease_full_ms(lease->ttl_ms);
+}
+
+static struct slice deadline_key(const struct own_lease *lease,
+                                 unsigned char out[DEADLINE_KEY_SIZE])
+{
+    big_endian_put(out + section_key(SECTION_DEADLINES, out).size, stored_deadline_ms(lease), 8);
+    big_endian_put(out + SECTION_SIZE + 8, lease->id, LEASE_ID_SIZE);
+    return slice_of(out, DEADLINE_KEY_SIZE);
+}
+
+static struct slice encode(const struct own_lease *lease, unsigned char out[OWN_LEASE_ROW_SIZE])
+{
+    if (lease == NULL)
+        return NO_ROW;
+    little_endian_put(out, lease->ttl_ms, 8);
+    little_endian_put(out + 8, lease->started_ms, 8);
+    little_endian_put(out + 16, lease->next_unused, 8);
+    out[24] = lease->is_unused;
+    return slice_of(out, OWN_LEASE_ROW_SIZE);
+}
+
+static enum err decode(struct slice key, struct slice row, struct own_lease *out)
+{
+    const unsigned char *bytes = row.data;
+    if (key.size != OWN_LEASE_KEY_SIZE || row.size != OWN_LEASE_ROW_SIZE || bytes[24] > 1)
+        return ERR_CORRUPT;
+    *out = (struct own_lease){
+        .id = big_endian_get((const unsigned char *)key.data + SECTION_SIZE, LEASE_ID_SIZE),
+        .ttl_ms = little_endian_get(bytes, 8),
+        .started_ms = little_endian_get(bytes + 8, 8),
+        .next_unused = little_endian_get(bytes + 16, 8),
+        .is_unused = bytes[24],
+    };
+    bool is_ttl_valid = out->ttl_ms >= LEASE_TTL_MIN_MS && out->ttl_ms <= LEASE_TTL_MAX_MS;
+    return out->id != 0 && is_ttl_valid ? OK : ERR_CORRUPT;
+}
+
+/* A state that has never had an own lease or a restore has no row of totals. */
+static struct slice encode_totals(const struct own_totals *totals, unsigned char out[TOTALS_SIZE])
+{
+    little_endian_put(out, totals->n_used, 8);
+    little_endian_put(out + 8, totals->first_unused, 8);
+    little_endian_put(out + 16, totals->restored_ms, 8);
+    bool is_zero = totals->n_used == 0 && totals->first_unused == 0 && totals->restored_ms == 0;
+    return is_zero ? NO_ROW : slice_of(out, TOTALS_SIZE);
+}
+
+static void save_totals(struct own_leases *all, struct own_totals totals)
+{
+    unsigned char key[SECTION_SIZE], old[TOTALS_SIZE], row[TOTALS_SIZE];
+    tables_replace(&all->mvcc->tables, TABLE_LEASES, section_key(SECTION_TOTALS, key),
+                   encode_totals(&all->totals, old), encode_totals(&totals, row));
+    all->totals = totals;
+}
+
+static bool are_neighbours(uint64_t id, uint64_t other_id)
+{
+    uint64_t one = id >> OWN_LEASE_RANDOM_BITS, other = other_id >> OWN_LEASE_RANDOM_BITS;
+    return max_u64(one, other) - min_u64(one, other) <= NEIGHBOUR_DISTANCE;
+}
+
+/* Replaces the rows of a lease.  `before` is NULL for a new lease, and `after` is NULL to remove
+ * the lease. */
+static void save(struct own_leases *all, const struct own_lease *before,
+                 const struct own_lease *after)
+{
+    unsigned char key[DEADLINE_KEY_SIZE], old[OWN_LEASE_ROW_SIZE], row[OWN_LEASE_ROW_SIZE];
+    const struct slice empty = slice_of("", 0);
+    struct tables *tables = &all->mvcc->tables;
+    uint64_t id = (before != NULL ? before : after)->id;
+    bool keeps_deadline =
+        before != NULL && after != NULL && stored_deadline_ms(before) == stored_deadline_ms(after);
+    bool wrote_adjacent_keys = tables->open.writes_adjacent_keys;
+    tables->open.writes_adjacent_keys = own_leases_is_near_last(all, id);
+    tables_replace(tables, TABLE_LEASES, lease_key(id, key), encode(before, old),
+                   encode(after, row));
+    if (before != NULL && !keeps_deadline)
+        tables_replace(tables, TABLE_LEASES, deadline_key(before, key), empty, NO_ROW);
+    if (after != NULL && !keeps_deadline) {
+        tables_replace(tables, TABLE_LEASES, deadline_key(after, key), NO_ROW, empty);
+        all->earliest_ms = min_u64(all->earliest_ms, stored_deadline_ms(after));
+    }
+    tables->open.writes_adjacent_keys = wrote_adjacent_keys;
+    all->written_id = id;
+}
+
+/* ---- reading */
+
+enum err own_leases_get(struct own_leases *all, uint64_t id, struct own_lease *out)
+{
+    unsigned char buf[OWN_LEASE_KEY_SIZE];
+    struct slice key = lease_key(id, buf), row;
+    if (own_leases_is_empty(all))
+        return ERR_NOT_FOUND;
+    enum err err = tables_get(&all->mvcc->tables, TABLE_LEASES, key, &row);
+    return err == OK ? decode(key, row, out) : err;
+}
+
+bool own_leases_is_empty(const struct own_leases *all)
+{
+    return all->totals.n_used == 0 && all->totals.first_unused == 0;
+}
+
+bool own_leases_is_near_last(const struct own_leases *all, uint64_t id)
+{
+    return are_neighbours(id, all->written_id);
+}
+
+uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_lease *lease)
+{
+    return max_u64(lease->started_ms, all->totals.restored_ms);
+}
+
+/* A walk over the rows of one section, which skips deleted rows.  The number of deleted rows
+ * differs between nodes, so the walk never pauses among them.  It only subtracts their cost from
+ * `*work`. */
+struct section_walk {
+    struct walk walk;
+    unsigned char lower[SECTION_SIZE], upper[SECTION_SIZE];
+};
+
+static enum err pass_deleted(struct own_leases *all, struct walk *walk, uint64_t *work)
+{
+    uint64_t unlimited = UINT64_MAX;
+    enum err err = mvcc_pass_tombstones(all->mvcc, walk, &unlimited);
+    mvcc_spend(all->mvcc, work, 1 + UINT64_MAX - unlimited);
+    return err;
+}
+
+/* Opens the walk at the section's first row whose key is above `after`.  The caller must call
+ * walk_close, even after an error. */
+static enum err section_open(struct own_leases *all, struct section_walk *rows, char section,
+                             struct slice after, uint64_t *work)
+{
+    const struct walk_range range = { .lower = section_key(section, rows->lower),
+                                      .upper = section_key((char)(section + 1), rows->upper),
+                                      .after = after };
+    work_spend(work, WORK_LOOKUP);
+    enum err err = walk_open(&rows->walk, &all->mvcc->tables, TABLE_LEASES, &range);
+    return err == OK ? pass_deleted(all, &rows->walk, work) : err;
+}
+
+static enum err section_next(struct own_leases *all, struct section_walk *rows, uint64_t *work)
+{
+    enum err err = walk_next(&rows->walk);
+    return err == OK ? pass_deleted(all, &rows->walk, work) : err;
+}
+
+enum err own_leases_next(struct own_leases *all, uint64_t id, struct own_lease *out)
+{
+    unsigned char after[OWN_LEASE_KEY_SIZE];
+    struct section_walk rows;
+    enum err err = section_open(all, &rows, SECTION_LEASES, lease_key(id, after), &(uint64_t){ 0 });
+    if (err == OK)
+        err = rows.walk.ended ? ERR_NOT_FOUND : decode(rows.walk.key, rows.walk.row, out);
+    walk_close(&rows.walk);
+    return err;
+}
+
+/* Decodes the row at which a walk over the deadlines stands.  After the last row, *deadline_ms is
+ * UINT64_MAX. */
+static enum err read_deadline(const struct walk *walk, uint64_t *deadline_ms, uint64_t *id)
+{
+    const unsigned char *key = walk->key.data;
+    *deadline_ms = UINT64_MAX;
+    if (walk->ended)
+        return OK;
+    if (walk->key.size != DEADLINE_KEY_SIZE)
+        return ERR_CORRUPT;
+    *deadline_ms = big_endian_get(key + SECTION_SIZE, 8);
+    *id = big_endian_get(key + SECTION_SIZE + 8, LEASE_ID_SIZE);
+    return OK;
+}
+
+enum err own_leases_list_due(struct own_leases *all, uint64_t now_ms, uint64_t *ids, uint32_t max,
+                             uint32_t *n, uint64_t *work)
+{
+    struct section_walk rows;
+    enum err err = section_open(all, &rows, SECTION_DEADLINES, NO_ROW, work);
+    for (*n = 0; err == OK && *n < max && !rows.walk.ended; *n += 1) {
+        uint64_t deadline_ms;
+        err = read_deadline(&rows.walk, &deadline_ms, &ids[*n]);
+        if (err != OK || deadline_ms > now_ms)
+            break;
+        err = section_next(all, &rows, work);
+    }
+    walk_close(&rows.walk);
+    return err;
+}
+
+enum err own_leases_find_earliest(struct own_leases *all, uint64_t *work)
+{
+    struct section_walk rows;
+    uint64_t deadline_ms;
+    enum err err = section_open(all, &rows, SECTION_DEADLINES, NO_ROW, work);
+    if (err == OK)
+        err = read_deadline(&rows.walk, &deadline_ms, &(uint64_t){ 0 });
+    if (err == OK)
+        all->earliest_ms = deadline_ms;
+    walk_close(&rows.walk);
+    return err;
+}
+
+/* ---- creating, restarting and removing */
+
+void own_leases_create(struct own_leases *all, uint64_t id, uint64_t ttl_ms, uint64_t now_ms)
+{
+    struct own_totals totals = all->totals;
+    totals.n_used++;
+    save(all, NULL, &(struct own_lease){ .id = id, .ttl_ms = ttl_ms, .started_ms = now_ms });
+    save_totals(all, totals);
+}
+
+void own_leases_remove(struct own_leases *all, const struct own_lease *lease)
+{
+    struct own_totals totals = all->totals;
+    totals.n_used--;
+    save(all, lease, NULL);
+    save_totals(all, totals);
+}
+
+void own_leases_restart(struct own_leases *all, const struct own_lease *lease, uint64_t ttl_ms,
+                        uint64_t start_ms)
+{
+    struct own_lease restarted = *lease;
+    restarted.ttl_ms = ttl_ms;
+    restarted.started_ms = start_ms;
+    save(all, lease, &restarted);
+    /* The new row of the deadline may split a page, so it counts toward the limit on disk space.
+     * But a restart is never refused, because it also deletes a row of the same size, and a client
+     * must be able to keep its key while the disk is full. */
+    all->mvcc->charged += deadline_charge();
+}
+
+/* No row is rewritten now, because there may be millions.  own_leases_start_ms takes `restored_ms`
+ * into account, and a lease gets its new row when its old deadline comes. */
+void own_leases_restart_all(struct own_leases *all, uint64_t now_ms)
+{
+    struct own_totals totals = all->totals;
+    totals.restored_ms = now_ms;
+    if (totals.n_used > 0)
+        save_totals(all, totals);
+}
+
+/* ---- the stack of unused leases */
+
+void own_leases_release(struct own_leases *all, const struct own_lease *lease)
+{
+    struct own_totals totals = all->totals;
+    struct own_lease unused = *lease;
+    unused.is_unused = true;
+    unused.next_unused = totals.first_unused;
+    totals.first_unused = lease->id;
+    totals.n_used--;
+    save(all, lease, &unused);
+    save_totals(all, totals);
+}
+
+enum err own_leases_undo_release(struct own_leases *all, const struct own_lease *lease)
+{
+    struct own_totals totals = all->totals;
+    struct own_lease used = *lease;
+    if (totals.first_unused != lease->id)
+        return ERR_CORRUPT;
+    used.is_unused = false;
+    used.next_unused = 0;
+    totals.first_unused = lease->next_unused;
+    totals.n_used++;
+    save(all, lease, &used);
+    save_totals(all, totals);
+    return OK;
+}
+
+static enum err get_unused(struct own_leases *all, uint64_t id, struct own_lease *out)
+{
+    enum err err = own_leases_get(all, id, out);
+    return err == ERR_NOT_FOUND || (err == OK && !out->is_unused) ? ERR_CORRUPT : err;
+}
+
+enum err own_leases_remove_unused(struct own_leases *all, uint32_t max, uint64_t *work)
+{
+    struct own_totals totals = all->totals;
+    if (totals.first_unused == 0)
+        return OK;
+    for (uint32_t i = 0; i < max && totals.first_unused != 0; i++) {
+        struct own_lease lease;
+        enum err err = get_unused(all, totals.first_unused, &lease);
+        if (err != OK)
+            return err;
+        save(all, &lease, NULL);
+        totals.first_unused = lease.next_unused;
+        mvcc_spend(all->mvcc, work, WORK_LOOKUP + 2 * WORK_ROW_MIN);
+    }
+    save_totals(all, totals);
+    return OK;
+}
+
+/* ---- loading and verifying */
+
+enum err own_leases_load(struct own_leases *all, struct mvcc *mvcc)
+{
+    unsigned char key[SECTION_SIZE];
+    struct slice row;
+    *all = (struct own_leases){ .mvcc = mvcc, .earliest_ms = UINT64_MAX };
+    enum err err = tables_get(&mvcc->tables, TABLE_LEASES, section_key(SECTION_TOTALS, key), &row);
+    if (err != OK)
+        return err == ERR_NOT_FOUND ? OK : err;
+    if (row.size != TOTALS_SIZE)
+        return ERR_CORRUPT;
+    const unsigned char *bytes = row.data;
+    all->totals = (struct own_totals){ .n_used = little_endian_get(bytes, 8),
+                                       .first_unused = little_endian_get(bytes + 8, 8),
+                                       .restored_ms = little_endian_get(bytes + 16, 8) };
+    return own_leases_find_earliest(all, &(uint64_t){ 0 });
+}
+
+struct census {
+    uint64_t n_used, n_unused;
+    /* The sum of the checksums of the deadlines' rows that should exist, minus that sum for the
+     * rows that do exist. */
+    uint64_t deadlines;
+};
+
+static enum err count_row(void *arg, struct slice key, struct slice row)
+{
+    unsigned char buf[DEADLINE_KEY_SIZE];
+    struct census *census = arg;
+    struct own_lease lease;
+    if (key.size == LEASE_ID_SIZE || slice_equal(key, section_key(SECTION_TOTALS, buf)))
+        return OK;
+    if (slice_has_prefix(key, section_key(SECTION_DEADLINES, buf))) {
+        census->deadlines -= row_checksum(TABLE_LEASES, key, row);
+        return OK;
+    }
+    if (!slice_has_prefix(key, section_key(SECTION_LEASES, buf)) || decode(key, row, &lease) != OK)
+        return ERR_CORRUPT;
+    census->deadlines += row_checksum(TABLE_LEASES, deadline_key(&lease, buf), slice_of("", 0));
+    *(lease.is_unused ? &census->n_unused : &census->n_used) += 1;
+    return OK;
+}
+
+enum err own_leases_verify(struct own_leases *all)
+{
+    struct census census = { 0 };
+    struct own_lease unused = { .next_unused = all->totals.first_unused };
+    enum err err = tables_for_each(&all->mvcc->tables, TABLE_LEASES, count_row, &census);
+    for (uint64_t i = 0; err == OK && i < census.n_unused; i++)
+        err = get_unused(all, unused.next_unused, &unused);
+    if (err != OK)
+        return err;
+    bool agree =
+        census.n_used == all->totals.n_used && census.deadlines == 0 && unused.next_unused == 0;
+    return agree ? OK : ERR_CORRUPT;
+}

@@ -1,0 +1,79 @@
+/* own_leases.h - stores the times to live of single keys on disk, sorted by deadline.
+ *
+ * A put with a time to live creates an *own lease*: a lease for that key alone.  Own leases take no
+ * memory, so only the disk limits their number.  lease_store.c is the only user of this module.
+ *
+ * A function that returns an error reports a failure of the store, unless its comment names another
+ * error.  All times are values of the lease clock (statemachine_lease_clock). */
+#ifndef STATEMACHINE_LEASE_OWN_LEASES_H
+#define STATEMACHINE_LEASE_OWN_LEASES_H
+
+#include "../mvcc/mvcc.h"
+
+#include <holdfast/err.h>
+
+struct own_lease {
+    uint64_t id, ttl_ms;
+    uint64_t started_ms; /* When the key was put with this time to live, or last touched. */
+    /* True if the key was deleted or has another lease now.  The lease then waits on a stack for
+     * its removal, and `next_unused` is the id below it on that stack, or 0. */
+    bool is_unused;
+    uint64_t next_unused;
+};
+
+struct own_leases {
+    struct mvcc *mvcc;
+    /* The next three fields are replicated, and are stored in one row. */
+    struct own_totals {
+        uint64_t n_used;       /* The number of own leases that have their key. */
+        uint64_t first_unused; /* The id at the top of the stack of unused leases, or 0. */
+        uint64_t restored_ms;  /* The time of the last restore or recovery. */
+    } totals;
+
+    /* The remaining fields are local to this node, so no command's result may depend on them. */
+    uint64_t earliest_ms; /* No deadline is earlier than this.  UINT64_MAX if there is none. */
+    uint64_t written_id;  /* The lease whose rows were written last. */
+};
+
+MUST_CHECK enum err own_leases_load(struct own_leases *all, struct mvcc *mvcc);
+/* Checks that the leases, their deadlines and the totals agree.  Returns ERR_CORRUPT if not. */
+MUST_CHECK enum err own_leases_verify(struct own_leases *all);
+
+/* Reads the lease `id`.  Returns ERR_NOT_FOUND if there is no such own lease. */
+MUST_CHECK enum err own_leases_get(struct own_leases *all, uint64_t id, struct own_lease *out);
+/* Reads the lease with the smallest id above `id`.  Returns ERR_NOT_FOUND if there is none. */
+MUST_CHECK enum err own_leases_next(struct own_leases *all, uint64_t id, struct own_lease *out);
+/* Returns true if there is no own lease, neither a used nor an unused one. */
+bool own_leases_is_empty(const struct own_leases *all);
+/* Returns true if the rows of the lease `id` probably lie in the pages of the lease that was
+ * written last.  The write buffer needs this to estimate the cost of a flush. */
+bool own_leases_is_near_last(const struct own_leases *all, uint64_t id);
+/* Returns the time from which the time to live of `lease` counts. */
+uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_lease *lease);
+
+/* Creates a lease, which counts as used.  No lease with its id may exist. */
+void own_leases_create(struct own_leases *all, uint64_t id, uint64_t ttl_ms, uint64_t now_ms);
+/* Removes a used lease at once.  That cannot be rolled back. */
+void own_leases_remove(struct own_leases *all, const struct own_lease *lease);
+/* Lets `lease` last for `ttl_ms` from `start_ms` on.  That cannot be rolled back. */
+void own_leases_restart(struct own_leases *all, const struct own_lease *lease, uint64_t ttl_ms,
+                        uint64_t start_ms);
+/* Gives every lease its full time to live again, counted from `now_ms`. */
+void own_leases_restart_all(struct own_leases *all, uint64_t now_ms);
+
+/* Marks a used lease as unused, and pushes it on the stack of unused leases. */
+void own_leases_release(struct own_leases *all, const struct own_lease *lease);
+/* Rolls back own_leases_release.  `lease` must be the top of the stack. */
+MUST_CHECK enum err own_leases_undo_release(struct own_leases *all, const struct own_lease *lease);
+/* Removes at most `max` unused leases.  Call it only when no change can be rolled back any more. */
+MUST_CHECK enum err own_leases_remove_unused(struct own_leases *all, uint32_t max, uint64_t *work);
+
+/* Stores in `ids` the first `max` leases whose stored deadline is at or before `now_ms`, and their
+ * number in *n.  The list may include unused leases, and leases that own_leases_restart_all has
+ * extended. */
+MUST_CHECK enum err own_leases_list_due(struct own_leases *all, uint64_t now_ms, uint64_t *ids,
+                                        uint32_t max, uint32_t *n, uint64_t *work);
+/* Raises `all->earliest_ms` to the first stored deadline. */
+MUST_CHECK enum err own_leases_find_earliest(struct own_leases *all, uint64_t *work);
+
+#endif
