@@ -22,7 +22,6 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/checksum.h>
-#include <holdfast/command_lease.h>
 #include <holdfast/limits.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
