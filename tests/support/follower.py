@@ -36,7 +36,8 @@ def exported(path, *flags):
 class Follower(Program):
     def __init__(self, folder, nodes, *flags):
         super().__init__(None, PROGRAM, "backup", str(folder), "--follow",
-                         "--endpoints=" + ",".join(node.url for node in nodes), *flags)
+                         "--endpoints=" + ",".join(node.url.replace("http:", "https:" if node.cluster.tls else "http:")
+                                                   for node in nodes), *flags)
         self.folder = pathlib.Path(folder)
 
     def __exit__(self, *_):

@@ -182,6 +182,9 @@ TEST(extreme_values_round_trip)
         (struct frame){ .type = FRAME_REPORT_REPLY, .report_reply.roster = slice_text("roster") };
     expect_same_again(&frame);
 
+    frame = (struct frame){ .type = FRAME_REPORT, .report.backed_up_ms = 1795488714000 };
+    expect_same_again(&frame);
+
     frame = (struct frame){ .type = FRAME_FORWARD, .request = 1 };
     frame.forward.timeout_ms = UINT32_MAX;
     frame.forward.command = slice_of(large, sizeof large);
