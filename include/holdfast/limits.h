@@ -191,7 +191,8 @@ enum {
 /* The longest time to live of a lease is about 285 years, as in etcd. */
 #define LEASE_TTL_MAX_MS 9000000000000ULL
 /* The time to live for a key that is restored from the history after its lease has ended.  The
- * lease's original time to live is no longer known by then. */
+ * lease's original time to live is no longer known by then.  `holdfast restore` has a flag to
+ * choose another time. */
 #define LEASE_TTL_UNKNOWN_MS (60 * 1000ULL)
 /* After a restore, the cluster's revision jumps ahead, so that no revision number is used twice.
  * This is the highest revision that it may jump to.  The limit is low enough for clients in Lua and

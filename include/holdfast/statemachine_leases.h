@@ -74,6 +74,7 @@ MUST_CHECK enum err statemachine_read_next_lease(struct statemachine *sm, uint64
 struct key_lease {
     uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
     bool single;     /* True if the lease was created for this key alone, by a put with a TTL. */
+    bool has_ended;  /* True if the lease no longer exists, so that `ttl_ms` is a guess. */
 };
 /* Describes the lease `id` to which a key is bound.  An `id` of 0 means that the key has no lease.
  * An old version of a key may name a lease that has since ended.  The time to live is then

@@ -33,6 +33,9 @@ struct restore_point {
     uint64_t revision;
     struct moment latest; /* The state's last revision and its time, from before any rollback. */
     uint64_t min_revision;
+    /* The time to live for the keys that the rollback brings back after their lease has ended.  0
+     * means LEASE_TTL_UNKNOWN_MS. */
+    uint64_t unknown_ttl_ms;
 };
 /* Prepares a restored state, before any node runs on it.  Rolls back all revisions after
  * point->revision.  Also marks the state so that the next applied entry raises the revision above

@@ -159,7 +159,7 @@ enum err statemachine_key_lease(struct statemachine *sm, uint64_t id, struct key
 {
     struct lease lease = { .info.ttl_ms = id != 0 ? LEASE_TTL_UNKNOWN_MS : 0 };
     enum err err = id != 0 ? end_read(sm, leases_read(sm, id, &lease)) : OK;
-    *out = (struct key_lease){ lease.info.ttl_ms, lease.info.single };
+    *out = (struct key_lease){ lease.info.ttl_ms, lease.info.single, err == ERR_NO_LEASE };
     return err == ERR_NO_LEASE ? OK : err;
 }
 

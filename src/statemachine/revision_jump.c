@@ -131,6 +131,7 @@ enum err statemachine_restore(struct statemachine *sm, const struct restore_poin
     enum err err = OK;
     if (point->revision < mvcc->compacted || point->revision > mvcc->revision)
         return ERR_OUT_OF_RANGE;
+    sm->unknown_ttl_ms = point->unknown_ttl_ms;
     while (err == OK && *work > 0 &&
            (mvcc->unfinished_changes > 0 || mvcc->revision > point->revision))
         err = step_back(sm, work);

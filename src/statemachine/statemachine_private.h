@@ -118,6 +118,8 @@ struct statemachine {
      * the old cluster.  While that jump is pending (`awaits_jump`), this field holds the operator's
      * lower bound for the new revision (--min-revision), or 0 if there is none. */
     uint64_t jump_min_revision;
+    /* The field of this name in struct restore_point.  Always 0 in a running node. */
+    uint64_t unknown_ttl_ms;
     uint64_t last_backup_ms;
     /* Whether the node uses client authentication and TLS between peers, as bits of enum
      * recorded_protection.  `protections` holds the current settings, and `stored_protections` the

@@ -15,8 +15,9 @@ struct new_cluster_flags {
     const char *at; /* The value of --at, or NULL.  Only restore has this flag. */
     /* The value of --from-cluster, or NULL.  Only recover has this flag. */
     const char *from_cluster;
-    uint64_t min_revision; /* The value of --min-revision, or 0 if it was not given. */
-    bool yes;              /* True if recover should not ask for confirmation. */
+    uint64_t min_revision;   /* The value of --min-revision, or 0 if it was not given. */
+    uint64_t unknown_ttl_ms; /* The value of --unknown-ttl, or 0.  Only restore has this flag. */
+    bool yes;                /* True if recover should not ask for confirmation. */
 };
 
 /* Reads the server's options into `options`, and the command's own flags into `flags`.  The command

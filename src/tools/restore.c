@@ -10,6 +10,7 @@
 
 #include <holdfast/backup_file.h>
 #include <holdfast/backup_source.h>
+#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
@@ -18,6 +19,7 @@
 #include <holdfast/directory_identity.h>
 #include <holdfast/err.h>
 #include <holdfast/file_user.h>
+#include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/node.h>
 #include <holdfast/node_identity.h>
@@ -31,6 +33,8 @@
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_charges.h>
+#include <holdfast/statemachine_leases.h>
+#include <holdfast/statemachine_reads.h>
 #include <holdfast/statemachine_restore.h>
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
@@ -48,7 +52,8 @@ struct restore {
     struct node_config *config;
     const char *at; /* The value of --at, or NULL. */
     struct restore_point point;
-    uint64_t keys; /* The number of keys at the restored revision. */
+    uint64_t keys;         /* The number of keys at the restored revision. */
+    uint64_t unknown_ttls; /* How many of those keys had a time to live that is no longer known. */
     /* The state machines that replay entries, and that edit the state.  The state store may still
      * hold a batch of their changes, so close the store before freeing them. */
     struct statemachine *replayed, *sm;
@@ -81,6 +86,8 @@ static void choose_identity(struct restore *restore, const struct statemachine *
     if (source->folder != NULL)
         of_data = checksum_of(of_data, statemachine_applied(sm), statemachine_digest(sm),
                               point->latest.revision);
+    if (point->unknown_ttl_ms != 0)
+        of_data = checksum_of(of_data, point->unknown_ttl_ms, 0, 0);
     /* Two restores of the same backup should get different cluster ids, so mix the current time
      * into the id.  That is possible only for a cluster of one node.  In a larger cluster, each
      * node runs the restore separately, and all must compute the same id. */
@@ -120,6 +127,37 @@ static bool has_reserves(const struct statemachine *sm, struct state_store *stat
         SIZE_TEXT(needed_bytes));
 }
 
+/* Counts the keys of the restored revision whose lease has ended since.  Call this before the
+ * rollback, which gives those keys new leases. */
+static enum err count_unknown_ttls(struct restore *restore)
+{
+    const struct kv_position view = kv_view_at(restore->point.revision);
+    struct list_query query = { .keys_only = true };
+    struct blob *after = NULL;
+    enum err err = OK;
+    bool more = restore->point.revision < statemachine_revision(restore->sm);
+    while (err == OK && more) {
+        struct list_result page = { 0 };
+        struct kv_item kv;
+        err = statemachine_list(restore->sm, view, &query, &page, &(uint64_t){ UINT64_MAX });
+        for (size_t at = 0; err == OK && kv_page_next(&page.items, &at, &kv);) {
+            struct key_lease lease;
+            err = statemachine_key_lease(restore->sm, kv.lease, &lease);
+            if (lease.has_ended)
+                restore->unknown_ttls++;
+        }
+        more = page.more;
+        if (more) {
+            blob_unref(after);
+            after = blob_ref(page.last);
+            query.after = blob_slice(after);
+        }
+        list_result_clear(&page);
+    }
+    blob_unref(after);
+    return err;
+}
+
 /* data_directory_restore calls this callback to edit the restored state.  The callback undoes all
  * revisions after `restore->point`.  It flushes the state periodically, so that memory use stays
  * bounded. */
@@ -131,6 +169,8 @@ static enum err edit_state(void *arg, struct state_store *state)
     restore->replayed = NULL;
     enum err err = statemachine_new(state, &restore->sm);
     struct statemachine *sm = restore->sm;
+    if (err == OK)
+        err = count_unknown_ttls(restore);
     for (bool done = false; err == OK && !done;) {
         uint64_t work = WORK_SLICE;
         err = statemachine_restore(sm, &restore->point, &work, &done);
@@ -157,6 +197,8 @@ static void print_steps_for_members(const struct restore *restore)
         printf(", with --at=%s", restore->at);
     else if (!is_folder && point->revision < point->latest.revision)
         printf(", with --at=%" PRIu64, point->revision);
+    if (point->unknown_ttl_ms != 0)
+        printf(", with --unknown-ttl=%" PRIu64 "ms", point->unknown_ttl_ms);
     if (point->min_revision != 0)
         printf(", with --min-revision=%" PRIu64, point->min_revision);
     puts(", then start each with its flags.\n"
@@ -187,6 +229,19 @@ static void print_restored(const struct restore *restore, const char *path)
          "again.");
 }
 
+static void warn_of_unknown_ttls(const struct restore *restore)
+{
+    if (restore->unknown_ttls == 0 || restore->point.unknown_ttl_ms != 0)
+        return;
+    fflush(stdout);
+    fprintf(stderr,
+            "holdfast: the backup's history lacks the time to live of %s whose lease ended after "
+            "that moment. Such keys expire %llu seconds after the cluster starts. To keep them "
+            "longer, remove the new directory, and restore again with a flag such as "
+            "--unknown-ttl=720h\n",
+            COUNTED(restore->unknown_ttls, "key"), LEASE_TTL_UNKNOWN_MS / 1000);
+}
+
 static int refuse_directory(enum err err, const char *message)
 {
     return command_fail(err == ERR_CORRUPT ? EXIT_STATUS_CORRUPT : EXIT_STATUS_USAGE, "%s",
@@ -206,6 +261,7 @@ static int create_directory(const char *path, const struct options *options,
                                           &adopt, message);
     if (err == OK) {
         print_restored(restore, path);
+        warn_of_unknown_ttls(restore);
         if (!server_check_protections(options, restore->sm, why))
             printf("Note: %s.\n", why);
     }
@@ -268,7 +324,8 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
 {
     static struct node_config config;
     struct restore restore = { source, &config, flags->at,
-                               .point.min_revision = flags->min_revision };
+                               .point = { .min_revision = flags->min_revision,
+                                          .unknown_ttl_ms = flags->unknown_ttl_ms } };
     struct restore_announcement announcement;
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], why[WHY_MAX], message[STORAGE_MESSAGE_MAX];
     int status = check_options(options);

@@ -270,6 +270,24 @@ class Moments(unittest.TestCase):
                 revisions.append(db.batch([*writes, holdfast.op.add("k/count")]).revision)
         return revisions
 
+    def test_a_time_to_live_that_the_history_lacks_is_reported_and_can_be_chosen(self):
+        with Cluster(1) as cluster, cluster.client() as db:
+            node = cluster.wait_ready()
+            db.put("kept", "", ttl=60)
+            at = f"--at={db.put('deleted', '', ttl=30 * 86400)}"
+            db.put("later", "", ttl=3600)
+            db.batch([holdfast.op.delete("deleted"), holdfast.op.delete("later")])
+            file = save(node, "backup")
+            warning = "lacks the time to live of 1 key "
+            self.assertIn(warning, run("export", f"--backup={file}", at).stderr)
+            for flags, ttl_ms in ((), 60_000), (("--unknown-ttl=720h",), 720 * 3600_000):
+                wipe(cluster)
+                self.assertIn("--unknown-ttl", run("restore", file, at, *node.flags(), "--unknown-ttl=999ms").stderr)
+                self.assertEqual(warning in run("restore", file, at, *node.flags(), *flags).stderr, not flags)
+                cluster.start().wait_ready()
+                self.assertEqual([ask(node, "GET", f"/kv/{key}").json()["lease_ttl_ms"] for key in ("kept", "deleted")],
+                                 [60_000, ttl_ms])
+
     def test_any_moment_of_a_backup_is_restored_or_exported(self):
         with Cluster(1) as cluster, cluster.client() as db:
             node = cluster.wait_ready()

@@ -91,11 +91,12 @@ static int export_cluster(struct session *session, struct holdfast_bytes prefix,
 struct backup_export {
     struct slice prefix;
     struct export_writer *writer;
+    uint64_t unknown_ttls; /* The number of exported keys whose lease has ended since. */
 };
 
 static enum err write_state(void *arg, struct statemachine *sm, uint64_t revision)
 {
-    const struct backup_export *export = arg;
+    struct backup_export *export = arg;
     struct export_writer *writer = export->writer;
     struct list_query query = { .prefix = export->prefix };
     struct blob *after = NULL;
@@ -110,6 +111,8 @@ static enum err write_state(void *arg, struct statemachine *sm, uint64_t revisio
             err = statemachine_key_lease(sm, kv.lease, &lease);
             if (err != OK)
                 break;
+            if (lease.has_ended)
+                export->unknown_ttls++;
             export_write_item(writer, &(struct export_item){ kv.key, kv.value, lease.ttl_ms,
                                                              lease.single ? 0 : kv.lease });
         }
@@ -128,7 +131,7 @@ static enum err write_state(void *arg, struct statemachine *sm, uint64_t revisio
 static int export_backup(const struct client_flags *flags, struct slice prefix,
                          struct export_writer *writer)
 {
-    struct backup_export export = { prefix, writer };
+    struct backup_export export = { prefix, writer, 0 };
     struct backup_source source;
     enum err err = backup_source_open(flags->backup, flags->call.at, &source);
     if (err == OK)
@@ -136,6 +139,11 @@ static int export_backup(const struct client_flags *flags, struct slice prefix,
     int status = err == OK ? COMMAND_OK : backup_file_fail(&source.file, err);
     if (err == OK && !ferror(stdout))
         export_write_end(writer, source.revision);
+    if (err == OK && export.unknown_ttls > 0)
+        fprintf(stderr,
+                "holdfast: the backup's history lacks the time to live of %s whose lease ended "
+                "after that moment; the export gives such keys %llu seconds\n",
+                COUNTED(export.unknown_ttls, "key"), LEASE_TTL_UNKNOWN_MS / 1000);
     backup_source_close(&source);
     return status;
 }

@@ -264,7 +264,8 @@ static void replace(struct statemachine *sm, const struct lease_info *info, uint
  * placeholder is marked `single`, which means that it is removed together with its last key. */
 static void set_placeholder(struct statemachine *sm, uint64_t id, raft_term term)
 {
-    const struct lease_info info = { .id = id, .ttl_ms = LEASE_TTL_UNKNOWN_MS, .single = true };
+    uint64_t ttl_ms = sm->unknown_ttl_ms != 0 ? sm->unknown_ttl_ms : LEASE_TTL_UNKNOWN_MS;
+    const struct lease_info info = { .id = id, .ttl_ms = ttl_ms, .single = true };
     replace(sm, &info, term);
 }
 
