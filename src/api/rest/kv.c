@@ -143,9 +143,12 @@ static void put_done(struct call *call)
 }
 
 /* Returns true if the body of a PUT is the raw value, and false if it is JSON that contains the
- * value.  The query parameter ?raw decides, if present.  Otherwise the Content-Type decides:
- * application/octet-stream and text/ types mean a raw value.  The form type that `curl -d` sends by
- * default counts as JSON. */
+ * value.  The query parameter ?raw decides, if present.  Otherwise only the Content-Type
+ * application/octet-stream means a raw value.
+ *
+ * Other types say nothing about the sender's intent, because HTTP clients choose them by default:
+ * `curl -d` sends a form type, and JavaScript's fetch sends text/plain for any string.  Taking such
+ * a body as raw would silently store the JSON object instead of the value in it. */
 static bool body_is_raw(const struct call *call)
 {
     static const char stream[] = "application/octet-stream";
@@ -156,8 +159,7 @@ static bool body_is_raw(const struct call *call)
     if (type == NULL)
         return false;
     size_t length = strcspn(type, " \t;");
-    return (length == sizeof stream - 1 && strncasecmp(type, stream, length) == 0) ||
-           strncasecmp(type, "text/", 5) == 0;
+    return length == sizeof stream - 1 && strncasecmp(type, stream, length) == 0;
 }
 
 /* Sets problem->hint to two example curl commands that show a valid PUT.  The commands use the

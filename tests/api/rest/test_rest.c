@@ -157,7 +157,9 @@ TEST(raw_mode_is_selected_by_parameter_or_header)
 {
     static const char accept[] = "Accept: text/html, Application/Octet-Stream;q=0.9\r\n";
     static const char text[] = "Content-Type: text/plain; charset=utf-8\r\n";
-    rest_expect(rest_request(&rest, "PUT", "/kv/a", text, slice_text("plain")), 200);
+    static const char stream[] = "Content-Type: Application/Octet-Stream; a=b\r\n";
+    rest_expect(rest_request(&rest, "PUT", "/kv/a", text, slice_text("plain")), 400);
+    rest_expect(rest_request(&rest, "PUT", "/kv/a", stream, slice_text("plain")), 200);
     rest_expect_body(rest_request(&rest, "GET", "/kv/a", accept, nothing()), 200, "plain");
     rest_expect(rest_request(&rest, "PUT", "/kv/a?raw", NULL, slice_text("raw")), 200);
     rest_expect_body(rest_get(&rest, "/kv/a?raw=1"), 200, "raw");
@@ -174,8 +176,10 @@ TEST(raw_mode_is_selected_by_parameter_or_header)
 TEST(json_is_accepted_with_any_content_type)
 {
     static const char *const types[] = { "", "Content-Type: application/json\r\n",
-                                         "Content-Type: application/xml\r\n" };
-    for (size_t i = 0; i < 3; i++) {
+                                         "Content-Type: application/xml\r\n",
+                                         /* what JavaScript's fetch sends for a string */
+                                         "Content-Type: text/plain;charset=UTF-8\r\n" };
+    for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
         rest_expect(
             rest_request(&rest, "PUT", "/kv/a", types[i], slice_text(" \n{\"value\":\"1\"} ")),
             200);
