@@ -1,0 +1,46 @@
+// The entry point for browsers, and for any other runtime that has `fetch` but is not Node.js.
+import { checkOptions } from "./arguments.js";
+import { BaseClient, CLIENT_OPTIONS } from "./client.js";
+
+export {
+  CompactedError, ConditionFailedError, HoldfastError, LeaseLostError, LockedError, OutOfRangeError, UnavailableError,
+} from "./errors.js";
+export { op } from "./op.js";
+
+/** @type {import("./exchange.js").Transport} */
+const transport = {
+  // A browser silently repeats a request, even a POST, if a reused connection closes without a response.
+  mayResend: true,
+
+  async send({ node, method, target, headers, body }, signal, progress) {
+    // `fetch` does not reveal whether a request that failed has left.
+    progress.maybeSent = true;
+    const options = { method, headers, body: /** @type {BodyInit | undefined} */ (body), signal };
+    const response = await fetch(node + target, { ...options, cache: "no-store", redirect: "manual" }).catch(problem => {
+      throw new Error(`${problem.message} (if the node is running, its --allow-origin may lack the origin of this page)`);
+    });
+    const reader = response.body?.getReader();
+    return {
+      // A browser hides the status of a redirect.  Nodes redirect only with 307.
+      status: response.type === "opaqueredirect" ? 307 : response.status,
+      header: name => response.headers.get(name) ?? undefined,
+      read: async () => (await reader?.read())?.value,
+    };
+  },
+
+  // crypto.randomUUID is missing on pages that were loaded over plain HTTP.
+  randomId: () => Array.from(crypto.getRandomValues(new Uint8Array(16)), byte => byte.toString(16).padStart(2, "0")).join(""),
+
+  close() {},
+};
+
+export class Client extends BaseClient {
+  /**
+   * @param {string | readonly string[]} [endpoints]
+   * @param {import("../index.js").ClientOptions} options
+   */
+  constructor(endpoints, options = {}) {
+    checkOptions(options, CLIENT_OPTIONS);
+    super(transport, endpoints, options);
+  }
+}

@@ -1,0 +1,352 @@
+// The requests of holdfast-api(7) as methods.  index.d.ts documents them.
+import {
+  changedPrefix, checkOptions, durationText, expiry, milliseconds, optionalInteger, optionalMilliseconds, whenText,
+} from "./arguments.js";
+import { isBytes, isData, member, percentEncode, toBytes } from "./bytes.js";
+import { Caller, WAIT_MAX_MS } from "./caller.js";
+import { symbols } from "./disposal.js";
+import { HoldfastError } from "./errors.js";
+import { acquireLease, acquireLock, whileHolding } from "./lease.js";
+import { Nodes } from "./nodes.js";
+import { checkOperation, op } from "./op.js";
+import { Item, PastChange, readPage, readReverted, readTxn } from "./results.js";
+import { now } from "./timers.js";
+import { Watch } from "./watch.js";
+
+/** @typedef {import("../index.js").Client} Api */
+/** @typedef {import("../index.js").Data} Data */
+/** @typedef {import("../index.js").Operation} Operation */
+/** @typedef {import("../index.js").WaitOptions} WaitOptions */
+
+const PAGE_SIZE_MAX = 1000;
+const DEFAULT_LEASE_TTL = "15s";
+
+// The names of the options that several methods share.
+export const CLIENT_OPTIONS = ["token", "timeout", "followLeader", "insecureToken"];
+const CALL = ["signal", "timeout"];
+const WRITE = [...CALL, "idempotencyKey"];
+const READ = [...CALL, "at", "revision", "consistency", "minRevision", "maxStale"];
+const RANGE = ["start", "end", "match", "delimiter"];
+
+/**
+ * The members of a request that come from the options of any call.
+ * @param {WaitOptions} options
+ */
+const common = ({ signal, timeout, idempotencyKey, wait }) =>
+  ({ signal, idempotencyKey, timeoutMs: optionalMilliseconds(timeout), waitMs: optionalMilliseconds(wait) });
+
+/** @param {Data | undefined} data */
+const optionalBytes = data => data === undefined ? undefined : toBytes(data);
+
+/** @param {import("../index.js").ReadOptions} options */
+const readQuery = ({ at, revision, consistency, minRevision, maxStale }) => ({
+  consistency,
+  at: at === undefined ? undefined : whenText(at),
+  revision: optionalInteger(revision),
+  min_revision: optionalInteger(minRevision),
+  max_stale: durationText(maxStale),
+});
+
+/** @param {import("../index.js").Filter & import("../index.js").Bounds} options */
+const rangeQuery = ({ start, end, match, delimiter }) =>
+  ({ start: optionalBytes(start), end: optionalBytes(end), match: optionalBytes(match), delimiter: optionalBytes(delimiter) });
+
+/**
+ * A handler for Promise.catch that turns the error for an absent key into undefined.
+ * @param {unknown} error
+ */
+function ignoreAbsence(error) {
+  if (!(error instanceof HoldfastError && error.code === "key_not_found")) throw error;
+  return undefined;
+}
+
+/**
+ * Returns the member of a revert's body that selects its keys.
+ * @param {Data | { prefix?: Data, allKeys?: boolean }} keys
+ */
+function revertedKeys(keys) {
+  if (isData(keys)) return member("key", keys);
+  checkOptions(keys, ["prefix", "allKeys"]);
+  if (keys.allKeys === true && !("prefix" in keys)) return { prefix: "" };
+  if (keys.allKeys || keys.prefix === undefined) throw new TypeError("a revert takes a key, { prefix } or { allKeys: true }");
+  return member("prefix", changedPrefix(keys.prefix, "to revert all keys, pass { allKeys: true }"));
+}
+
+/** node.js and browser.js each derive their `Client` from this class. */
+export class BaseClient {
+  #caller;
+
+  /**
+   * @param {import("./exchange.js").Transport} transport
+   * @param {string | readonly string[] | undefined} endpoints
+   * @param {import("../index.js").ClientOptions} options
+   */
+  constructor(transport, endpoints, { token, timeout = "10s", followLeader, insecureToken, cacert, cert }) {
+    const nodes = new Nodes(endpoints ?? "localhost:8001,8002,8003", cacert || cert ? "https" : "http", !!token && !insecureToken);
+    this.#caller = new Caller(transport, nodes, { token, timeoutMs: milliseconds(timeout), followLeader: !!followLeader });
+  }
+
+  close() {
+    this.#caller.close();
+  }
+
+  [symbols.dispose]() {
+    this.close();
+  }
+
+  // ---- single keys
+
+  /** @type {Api["get"]} */
+  async get(key, options = {}) {
+    checkOptions(options, READ);
+    const query = { key: toBytes(key), ...readQuery(options) };
+    const json = await this.#caller.call({ kind: "read", method: "GET", path: "/kv", query, ...common(options) }).catch(ignoreAbsence);
+    return json && new Item(json);
+  }
+
+  /** @type {Api["put"]} */
+  async put(key, value, options = {}) {
+    checkOptions(options, [...WRITE, "ifRevision", "ttl", "lease"]);
+    const query = { key: toBytes(key), if_revision: optionalInteger(options.ifRevision), ...expiry(options) };
+    const json = await this.#caller.call({ kind: "keyed", method: "PUT", path: "/kv", query, body: toBytes(value), ...common(options) });
+    return BigInt(json.revision);
+  }
+
+  /** @type {Api["touch"]} */
+  async touch(key, ttl, options = {}) {
+    checkOptions(options, [...WRITE, "ifRevision"]);
+    const query = { key: toBytes(key), ttl: durationText(ttl), if_revision: optionalInteger(options.ifRevision) };
+    return !!await this.#caller.call({ kind: "keyed", method: "POST", path: "/touch", query, ...common(options) }).catch(ignoreAbsence);
+  }
+
+  /** @type {Api["delete"]} */
+  async delete(key, options = {}) {
+    checkOptions(options, [...WRITE, "ifRevision"]);
+    const query = { key: toBytes(key), if_revision: optionalInteger(options.ifRevision) };
+    return !!await this.#caller.call({ kind: "keyed", method: "DELETE", path: "/kv", query, ...common(options) }).catch(ignoreAbsence);
+  }
+
+  // ---- ranges
+
+  /** @type {Api["deletePrefix"]} */
+  async deletePrefix(prefix, options = {}) {
+    return this.#deleteUnder(changedPrefix(prefix, "to delete all keys, use deleteAll()"), options);
+  }
+
+  /** @type {Api["deleteAll"]} */
+  async deleteAll(options = {}) {
+    return this.#deleteUnder("", options);
+  }
+
+  /**
+   * @param {Data} prefix
+   * @param {import("../index.js").WriteOptions} options
+   * @returns {Promise<number>}
+   */
+  async #deleteUnder(prefix, options) {
+    checkOptions(options, WRITE);
+    const query = { prefix: toBytes(prefix) };
+    return (await this.#caller.call({ kind: "keyed", method: "DELETE", path: "/kv", query, ...common(options) })).deleted;
+  }
+
+  /**
+   * Yields the pages of a list or a history, at least one, until they have `limit` entries.
+   * @param {string} path
+   * @param {import("./caller.js").Query} query
+   * @param {import("../index.js").HistoryOptions} options
+   */
+  async *#pages(path, query, options) {
+    let left = options.limit ?? Infinity;
+    /** @type {any} */
+    let page;
+    do {
+      const paging = { limit: Math.min(left, PAGE_SIZE_MAX), keys_only: options.keysOnly, cursor: page?.cursor };
+      page = await this.#caller.call({ kind: "read", method: "GET", path, query: { ...query, ...paging }, ...common(options) });
+      left -= page.count;
+      yield page;
+    } while (page.more && left > 0);
+  }
+
+  /** @type {Api["list"]} */
+  async list(prefix = "", options = {}) {
+    checkOptions(options, [...READ, ...RANGE, "limit", "reverse", "keysOnly"]);
+    const query = { prefix: toBytes(prefix), ...rangeQuery(options), ...readQuery(options), order: options.reverse ? "desc" : undefined };
+    const pages = [];
+    for await (const page of this.#pages("/kv", query, options)) pages.push(readPage(page));
+    return {
+      ...pages[pages.length - 1],
+      items: pages.flatMap(page => page.items),
+      prefixes: pages.flatMap(page => options.reverse ? page.prefixes.reverse() : page.prefixes),
+    };
+  }
+
+  /** @type {Api["count"]} */
+  async count(prefix = "", options = {}) {
+    checkOptions(options, [...READ, ...RANGE]);
+    const query = { prefix: toBytes(prefix), ...rangeQuery(options), ...readQuery(options), count_only: true };
+    return (await this.#caller.call({ kind: "read", method: "GET", path: "/kv", query, ...common(options) })).count;
+  }
+
+  // ---- the past
+
+  /** @type {Api["history"]} */
+  async history(keys, options = {}) {
+    checkOptions(options, [...CALL, "limit", "keysOnly"]);
+    if (!isData(keys)) checkOptions(keys, ["prefix"]);
+    const query = isData(keys) ? { key: toBytes(keys) } : { prefix: toBytes(keys.prefix) };
+    const changes = [];
+    for await (const page of this.#pages("/history", query, options))
+      for (const json of page.changes) changes.push(new PastChange(json));
+    return changes;
+  }
+
+  /** @type {Api["revert"]} */
+  async revert(keys, options) {
+    checkOptions(options, [...WRITE, "to", "dryRun", "ifUnchangedSince"]);
+    const { to, dryRun, ifUnchangedSince } = options;
+    const body = { ...revertedKeys(keys), to: whenText(to), dry_run: dryRun, if_unchanged_since: optionalInteger(ifUnchangedSince) };
+    return readReverted(await this.#caller.call({ kind: dryRun ? "read" : "keyed", method: "POST", path: "/revert", body, ...common(options) }));
+  }
+
+  /** @type {Api["compact"]} */
+  async compact(to, options = {}) {
+    checkOptions(options, [...CALL, "dryRun"]);
+    const body = { to: whenText(to), dry_run: options.dryRun }, kind = options.dryRun ? "read" : "repeatable";
+    return BigInt((await this.#caller.call({ kind, method: "POST", path: "/compact", body, ...common(options) })).to);
+  }
+
+  // ---- batches, transactions, counters and queues
+
+  /**
+   * @param {string} path
+   * @param {Record<string, unknown>} body
+   * @param {readonly Operation[]} operations All operations in the body.
+   * @param {WaitOptions} options
+   * @returns {Promise<import("../index.js").TxnResult<any>>}
+   */
+  async #run(path, body, operations, options) {
+    checkOptions(options, [...WRITE, "wait"]);
+    operations.forEach(checkOperation);
+    const settings = common(options);
+    if (settings.waitMs !== undefined && settings.waitMs > WAIT_MAX_MS) throw new RangeError("one request can wait for at most 10 minutes");
+    // Without an idempotency key, a node serves a request that only reads without writing to its log.
+    const onlyReads = options.idempotencyKey === undefined && operations.every(({ type }) => type === "get" || type === "list");
+    return readTxn(await this.#caller.call({ kind: onlyReads ? "read" : "keyed", method: "POST", path, body, ...settings }));
+  }
+
+  /**
+   * @template {readonly Operation[]} Operations
+   * @param {readonly [...Operations]} operations
+   * @param {WaitOptions} options
+   * @returns {Promise<import("../index.js").TxnResult<import("../index.js").ResultsOf<Operations>>>}
+   */
+  async batch(operations, options = {}) {
+    const all = [...operations];
+    return this.#run("/batch", { operations: all }, all, options);
+  }
+
+  /** @type {Api["txn"]} */
+  async txn(transaction, options = {}) {
+    checkOptions(transaction, ["if", "then", "else"]);
+    const body = { if: [...transaction.if ?? []], then: [...transaction.then ?? []], else: [...transaction.else ?? []] };
+    return this.#run("/txn", body, [...body.then, ...body.else], options);
+  }
+
+  /** @type {Api["add"]} */
+  async add(key, by = 1, options = {}) {
+    checkOptions(options, [...WRITE, "min", "max", "ttl", "lease"]);
+    const { min, max, ttl, lease, ...write } = options;
+    return (await this.batch([op.add(key, by, { min, max, ttl, lease })], write)).results[0].value;
+  }
+
+  /** @type {Api["append"]} */
+  async append(prefix, value, options = {}) {
+    checkOptions(options, [...WRITE, "ttl", "lease"]);
+    const { ttl, lease, ...write } = options;
+    return (await this.batch([op.append(prefix, value, { ttl, lease })], write)).results[0].key;
+  }
+
+  /**
+   * @param {Data} prefix
+   * @param {WaitOptions & import("../index.js").ClaimOptions} options
+   * @returns {Promise<any>} index.d.ts has two signatures, which differ in the type of the job.
+   */
+  async pop(prefix, options = {}) {
+    checkOptions(options, [...WRITE, "wait", "to", "value", "ttl", "lease"]);
+    const { to, value, ttl, lease, wait = 0, ...write } = options;
+    const operation = op.pop(prefix, { to, value, ttl, lease });
+    // An empty pop changes nothing, so a wait that is too long for one request can be split into several.
+    // That fails with the application's idempotency key, for which the cluster stores the empty result.
+    const oneWaitMaxMs = write.idempotencyKey === undefined ? WAIT_MAX_MS : Infinity;
+    const waitEnd = now() + milliseconds(wait);
+    for (let leftMs = milliseconds(wait); ; leftMs = Math.max(waitEnd - now(), 0)) {
+      const { item } = (await this.batch([operation], { ...write, wait: Math.min(leftMs, oneWaitMaxMs) })).results[0];
+      if (item || leftMs <= oneWaitMaxMs) return item;
+    }
+  }
+
+  // ---- watches, leases and locks
+
+  /** @type {Api["watch"]} */
+  async watch(keys = "", options = {}) {
+    checkOptions(options, ["start", "end", "match", "initial", "fromRevision", "timeline", "previous", "heartbeat", "signal"]);
+    if (!isData(keys)) checkOptions(keys, ["key"]);
+    const { initial = false, fromRevision, timeline, previous, heartbeat = "3s", signal } = options;
+    const query = { ...isData(keys) ? { prefix: toBytes(keys) } : { key: toBytes(keys.key) }, ...rangeQuery(options), previous };
+    const position = { initial, timeline, fromRevision: optionalInteger(fromRevision) };
+    return Watch.begin(new Watch(this.#caller, query, { ...position, heartbeatMs: milliseconds(heartbeat), signal }));
+  }
+
+  /** @type {Api["lease"]} */
+  async lease(options = {}) {
+    checkOptions(options, ["ttl", "signal"]);
+    return acquireLease(this.#caller, { ttlMs: milliseconds(options.ttl ?? DEFAULT_LEASE_TTL), signal: options.signal });
+  }
+
+  /** @type {Api["lock"]} */
+  async lock(name, options = {}) {
+    checkOptions(options, ["ttl", "wait", "value", "signal"]);
+    const { ttl = DEFAULT_LEASE_TTL, wait = Infinity, value = "", signal } = options;
+    return acquireLock(this.#caller, name, { ttlMs: milliseconds(ttl), waitMs: milliseconds(wait), body: member("value", value), signal });
+  }
+
+  /** @type {Api["withLease"]} */
+  withLease(options, work) {
+    return whileHolding(() => this.lease(options), work);
+  }
+
+  /** @type {Api["withLock"]} */
+  withLock(name, options, work) {
+    return whileHolding(() => this.lock(name, options), work);
+  }
+
+  // ---- other requests
+
+  /** @type {Api["defrag"]} */
+  async defrag(options = {}) {
+    checkOptions(options, CALL);
+    const settings = common({ ...options, timeout: options.timeout ?? "1h" });
+    const json = await this.#caller.call({ kind: "once", method: "POST", path: "/defrag", ...settings });
+    return { name: json.name, bytesBefore: json.bytes_before, bytesAfter: json.bytes_after };
+  }
+
+  /** @type {Api["backupVerified"]} */
+  async backupVerified(options = {}) {
+    checkOptions(options, CALL);
+    await this.#caller.call({ kind: "repeatable", method: "POST", path: "/snapshot/verified", ...common(options) });
+  }
+
+  /** @type {Api["request"]} */
+  async request(method, path, options = {}) {
+    checkOptions(options, [...CALL, "query", "body"]);
+    if (!["GET", "PUT", "POST", "DELETE"].includes(method) || !/^\/[^?]*$/.test(path))
+      throw new TypeError('write a request like request("GET", "/usage", { query: { prefix: "app/" } })');
+    const { query, body } = options;
+    return this.#caller.call({
+      kind: method === "GET" ? "read" : "once", method, query,
+      path: path.split("/").map(percentEncode).join("/"),
+      body: isBytes(body) ? toBytes(body) : body,
+      ...common(options),
+    });
+  }
+}

@@ -1,0 +1,6 @@
+// Lets `tsc` check this package without @types/node.  Whatever these modules export has the type `any`.
+declare module "node:fs";
+declare module "node:http";
+declare module "node:https";
+declare module "node:process";
+declare module "node:crypto";

@@ -1,0 +1,93 @@
+// Deadlines and cancellation.  A deadline is a time of `now()`, and may be Infinity.
+
+// setTimeout fires at once if its delay does not fit into 31 bits.
+const DELAY_MAX_MS = 2 ** 31 - 1;
+
+/** The monotonic clock, in milliseconds. */
+export const now = () => performance.now();
+
+/**
+ * Returns a function that tells how many milliseconds have passed since this call, and never too few.
+ * The monotonic clock may stand still while a laptop sleeps, and the wall clock may be set back, so
+ * the function takes the larger of both.
+ */
+export function stopwatch() {
+  const monotonic = now(), wall = Date.now();
+  return () => Math.max(now() - monotonic, Date.now() - wall);
+}
+
+/**
+ * Calls `action` at the deadline.  Returns a function that cancels the call.
+ * @param {number} deadline
+ * @param {() => void} action
+ */
+export function atDeadline(deadline, action) {
+  /** @type {ReturnType<typeof setTimeout>} */
+  let timer;
+  const start = () => {
+    const delay = Math.min(Math.max(Math.ceil(deadline - now()), 0), DELAY_MAX_MS);
+    timer = setTimeout(() => now() >= deadline ? action() : start(), delay);
+  };
+  start();
+  return () => clearTimeout(timer);
+}
+
+// Each signal gets one listener for all actions, because Node.js warns of a leak at the eleventh.
+/** @type {WeakMap<AbortSignal, Set<() => void>>} */
+const abortActions = new WeakMap();
+
+/** @param {AbortSignal} signal */
+function actionsOf(signal) {
+  const known = abortActions.get(signal);
+  if (known) return known;
+  /** @type {Set<() => void>} */
+  const actions = new Set();
+  abortActions.set(signal, actions);
+  signal.addEventListener("abort", () => actions.forEach(action => action()), { once: true });
+  return actions;
+}
+
+/**
+ * Calls `action` when one of the signals aborts, or at once if one already has.  Returns a function
+ * that cancels the call.
+ * @param {Array<AbortSignal | undefined>} signals
+ * @param {() => void} action
+ */
+export function onAbort(signals, action) {
+  const sets = signals.flatMap(signal => signal ? [actionsOf(signal)] : []);
+  if (signals.some(signal => signal?.aborted)) action();
+  else sets.forEach(set => set.add(action));
+  return () => sets.forEach(set => set.delete(action));
+}
+
+/**
+ * Resolves at the deadline, or as soon as one of the signals aborts.
+ * @param {number} deadline
+ * @param {Array<AbortSignal | undefined>} signals
+ */
+export async function sleepUntil(deadline, signals) {
+  /** @type {Array<() => void>} */
+  const cancels = [];
+  await new Promise(resolve => {
+    const wake = () => resolve(undefined);
+    cancels.push(atDeadline(deadline, wake), onAbort(signals, wake));
+  });
+  cancels.forEach(cancel => cancel());
+}
+
+/**
+ * Resolves to true as soon as the promise settles, or to false at the deadline.
+ * @param {Promise<unknown>} promise
+ * @param {number} deadline
+ * @returns {Promise<boolean>}
+ */
+export function settlesBefore(promise, deadline) {
+  return new Promise(resolve => {
+    const cancel = atDeadline(deadline, () => resolve(false));
+    const settled = () => {
+      cancel();
+      resolve(true);
+    };
+    promise.then(settled, settled);
+  });
+}

@@ -1,0 +1,283 @@
+// The tests of clients/javascript.  test_javascript.py runs each exported function in Node.js and in Chromium, unless its
+// name ends in _in_node or _in_a_browser.  So this file uses only what both have.
+//
+// A test gets `holdfast` (the package), `connect` (makes a client that is closed afterwards), `db` (such a client),
+// `endpoints`, `patience`, and `control`, which has test_javascript.py act on the cluster.
+
+const show = value => JSON.stringify(value, (_, each) =>
+  typeof each === "bigint" ? `${each}n` : each instanceof Uint8Array ? `bytes ${each}` : each === undefined ? "(undefined)" : each);
+
+function equal(actual, expected) {
+  if (show(actual) !== show(expected))
+    throw new Error(`expected ${show(expected).slice(0, 500)}, but got ${show(actual).slice(0, 500)}`);
+}
+
+async function rejects(promise, kind, pattern = /./) {
+  const error = await promise.then(value => ({ resolved: value }), reason => reason);
+  if (!(error instanceof kind) || !pattern.test(error.message))
+    throw new Error(`expected ${kind.name} ${pattern}, but got ${error.stack ?? show(error)}`);
+  return error;
+}
+
+const sleep = ms => new Promise(resolve => setTimeout(resolve, ms));
+const range = n => [...Array(n).keys()];
+const keysOf = items => items.map(item => item.key);
+const aborted = signal => new Promise(resolve => signal.aborted ? resolve() : signal.addEventListener("abort", resolve));
+
+// The time limit of test_javascript.py ends a wait that never does.
+async function until(condition) {
+  while (!await condition()) await sleep(20);
+}
+
+export async function run(test, holdfast, { endpoints, patience, controlUrl }) {
+  const clients = [];
+  const connect = (nodes = endpoints, options = {}) => {
+    clients.push(new holdfast.Client(nodes, { timeout: 60_000 * patience, ...options }));
+    return clients.at(-1);
+  };
+  const control = async action => (await fetch(`${controlUrl}/${action}`, { method: "POST", headers: { Connection: "close" } })).json();
+  try {
+    await test({ holdfast, op: holdfast.op, db: connect(), connect, control, controlUrl, endpoints, patience });
+  } finally {
+    clients.forEach(client => client.close());
+  }
+}
+
+// ---- requests
+
+export async function any_bytes_round_trip({ db, op }) {
+  const large = Uint8Array.from({ length: 1 << 18 }, (_, i) => i);
+  for (const [key, value] of [["a/../b +?&%ü😀", new Uint8Array()], ["\ufeff.", Uint8Array.of(0xef, 0xbb, 0xbf)],
+    [Uint8Array.of(0xff, 0, 0xc3, 0xa4, 0xed, 0xa0, 0x80, 0xf0, 0x9f, 0x98, 0x80, 0xe2, 0x82), large]]) {
+    const revision = await db.put(key, value), item = await db.get(key);
+    equal([item.value, item.revision], [value, revision]);
+    const { succeeded } = await db.txn({ if: [op.compare(item.key, { value: item.text })], then: [op.put(item.key, "\0")] });
+    equal([succeeded, (await db.get(key)).text], [true, "\0"]);
+    equal([await db.delete(key), await db.delete(key), await db.get(key)], [true, false, undefined]);
+  }
+}
+
+export async function integers_are_exact_in_64_bits({ db, op, holdfast }) {
+  const max = 2n ** 63n - 1n;
+  equal([await db.add("exact", max - 1n), await db.add("exact", 1, { max })], [max - 1n, max]);
+  await rejects(db.add("exact"), holdfast.OutOfRangeError);
+  equal((await db.txn({ if: [op.compare("exact", { number: { gt: max - 1n } })] })).succeeded, true);
+  await rejects(db.add("exact", 2 ** 53), RangeError, /bigint/);
+}
+
+export async function large_revisions_are_not_rounded({ connect, controlUrl }) {
+  const item = await connect(controlUrl).get("any"); // test_javascript.py answers with MADE_UP_ITEM
+  equal([item.revision, item.createRevision, item.version, item.text], [2n ** 64n - 1n, 2n ** 53n + 1n, 7, '\\":9007199254740993,\\']);
+}
+
+export async function mistakes_are_refused_before_anything_is_sent({ db, op, holdfast }) {
+  const attempt = async action => action();
+  for (const [action, kind, pattern] of [
+    [() => db.put("wrong", 5), TypeError, /strings or Uint8Arrays/],
+    [() => db.put("wrong", "\ud83d"), TypeError, /surrogate/],
+    [() => db.put("wrong", "", { if_revision: 1 }), TypeError, /unknown option "if_revision".*ifRevision/],
+    [() => db.put("wrong", "", { ttl: "30" }), TypeError, /invalid duration/],
+    [() => db.put("wrong", "", { lease: Promise.resolve() }), TypeError, /await/],
+    [() => db.put("wrong", "", { idempotencyKey: "a b" }), TypeError, /visible/],
+    [() => db.deletePrefix(undefined), TypeError, /strings/],
+    [() => db.batch([{ type: "delete_prefix", prefix: "" }]), RangeError, /op.deleteAll/],
+    [() => db.revert({ prefix: undefined }, { to: 1 }), TypeError, /allKeys/],
+    [() => db.txn({ when: [], then: [op.put("wrong", "")] }), TypeError, /unknown option "when"/],
+    [() => op.compare("wrong", { revision: undefined, version: 1 }), TypeError, /bigint/],
+    [() => db.withLock("wrong", () => {}), TypeError, /follows the options/],
+    [() => new holdfast.Client("8001,db2", { token: "t" }), TypeError, /unencrypted/],
+    [() => new holdfast.Client("[::1]", { token: "t\r\nA: b" }), TypeError, /visible/],
+    [() => new holdfast.Client("ftp://db1"), TypeError, /invalid endpoint/],
+    [() => new holdfast.Client({ token: "t" }), TypeError, /before the options/],
+  ]) await rejects(attempt(action), kind, pattern);
+  equal(await db.count("wrong"), 0);
+}
+
+export async function errors_have_classes_and_details({ db, holdfast }) {
+  const revision = await db.put("taken", "", { ifRevision: 0 });
+  const failed = await rejects(db.put("taken", "", { ifRevision: 0n }), holdfast.ConditionFailedError);
+  equal([failed.name, failed.revision, failed.outcome, failed.status], ["ConditionFailedError", revision, "not_applied", 412]);
+  equal((await rejects(db.put("taken", new Uint8Array(1_572_865)), holdfast.HoldfastError)).code, "too_large");
+  equal(await db.compact(await db.put("taken", "again")), revision + 1n);
+  equal((await rejects(db.get("taken", { at: revision }), holdfast.CompactedError)).oldestRevision, revision + 1n);
+}
+
+export async function other_requests_reach_their_routes({ db, connect, endpoints }) {
+  const { revision } = await db.request("PUT", "/kv/other ü", { query: { ttl: "1h" }, body: { value: "1" } });
+  equal(await db.request("GET", "/kv/other ü", { query: { raw: true } }), Uint8Array.of(49));
+  const item = await db.get("other ü", { at: new Date(Date.now() + 1000), minRevision: revision });
+  equal([item.leaseTtl, typeof item.lease], [3_600_000, "string"]);
+  await db.backupVerified();
+  equal((await connect(endpoints[0], { followLeader: false }).defrag()).name, "node1");
+}
+
+export async function lists_and_watches_reassemble_pages({ db, op }) {
+  const keys = range(2500).map(i => `many/${String(i).padStart(4, "0")}${"k".repeat(480)}`);
+  for (const at of [0, 1000, 2000]) await db.batch(keys.slice(at, at + 1000).map(key => op.put(key, "v")));
+  equal(keysOf((await db.list("many/")).items), keys);
+  const some = await db.list("many/", { limit: 1001, reverse: true });
+  equal([keysOf(some.items), some.more], [keys.slice(-1001).reverse(), true]);
+  equal((await db.history({ prefix: "many/" }, { limit: 1001, keysOnly: true })).length, 1001);
+  const watch = await db.watch("many/", { initial: true }), first = await watch.poll(Infinity);
+  equal([keysOf(first.events), first.initial, await watch.poll(10)], [keys, true, undefined]);
+  await db.deletePrefix("many/");
+  equal(keysOf((await watch.next()).value.events), keys);
+}
+
+export async function a_watch_ends_by_break_close_or_signal({ db, connect }) {
+  const watch = await db.watch({ key: "ends" }, { previous: true });
+  await db.put("ends", "1");
+  await db.put("ends", "2");
+  const both = await Promise.all([watch.next(), watch.next()]);
+  equal(both.map(({ value: { events: [event] } }) => [event.text, event.previous]), [["1", undefined], ["2", Uint8Array.of(49)]]);
+  await db.put("ends", "3");
+  for await (const _ of watch) break;
+  equal((await watch.next()).done, true);
+
+  const controller = new AbortController(), other = connect(), quiet = { heartbeat: "10m" };
+  const watches = [await db.watch("quiet/", quiet), await other.watch("quiet/", quiet), await db.watch("quiet/", { ...quiet, signal: controller.signal })];
+  const reads = watches.map(each => each.next());
+  watches[0].close();
+  other.close();
+  controller.abort(new RangeError("stop"));
+  await rejects(reads[2], RangeError, /stop/);
+  equal([(await reads[0]).done, (await reads[1]).done], [true, true]);
+  await rejects(other.get("ends"), Error, /^closed/);
+}
+
+export async function the_leader_is_found({ connect, control }) {
+  const db = connect(await control("follower"), { followLeader: true });
+  await until(async () => (await db.request("GET", "/status")).state === "leader");
+}
+
+// ---- leases and locks
+
+export async function a_lock_excludes_others({ db, holdfast }) {
+  await db.withLock("one ü/..", { value: "me", ttl: "10m" }, async lock => {
+    equal((await db.get(lock.key)).createRevision, lock.token);
+    for (const wait of [0, 10]) equal((await rejects(db.lock("one ü/..", { wait }), holdfast.LockedError)).holder, "me");
+  });
+  await rejects(db.withLease({}, async lease => {
+    await db.put("one ü/worker", "", { lease });
+    throw new RangeError("the work failed");
+  }), RangeError);
+  equal(await db.count("one ü/"), 0);
+  // A browser has only six connections to a node, and the holder needs one.
+  await db.put("locked sum", "0");
+  await Promise.all(range(4).map(() => db.withLock("sum", { ttl: "10m" }, async () =>
+    db.put("locked sum", String(Number((await db.get("locked sum")).text) + 1)))));
+  equal((await db.get("locked sum")).text, "4");
+}
+
+export async function a_lock_renews_itself({ db, holdfast }) {
+  for (const ttl of [1000, 4000, 16_000]) { // a busy machine may lose a short one
+    const isKept = await db.withLock("renewed", { ttl }, async lock => {
+      await sleep(1.3 * ttl);
+      return await db.get(lock.key) !== undefined;
+    }).catch(error => rejects(Promise.reject(error), holdfast.LeaseLostError).then(() => false));
+    if (isKept) return;
+  }
+  throw new Error("the lock was lost each time");
+}
+
+export async function a_lock_reports_the_loss_of_its_key({ db, holdfast }) {
+  await rejects(db.withLock("robbed", { ttl: "10m" }, async lock => {
+    await db.delete(lock.key);
+    await aborted(lock.signal);
+    equal(lock.held, false);
+  }), holdfast.LeaseLostError, /key of the lock/);
+}
+
+export async function a_lease_is_lost_at_once_after_the_machine_has_slept({ db }) {
+  const lease = await db.lease({ ttl: "1h" }), realNow = Date.now;
+  Date.now = () => realNow() + 3_600_000; // as after the sleep of a laptop, which stops only the monotonic clock
+  const { held } = lease;
+  Date.now = realNow;
+  equal([held, lease.held, lease.signal.aborted], [false, false, true]);
+  await lease.release();
+}
+
+export async function an_aborted_waiter_leaves_the_queue({ db }) {
+  const waiters = async () => (await db.request("GET", "/locks/left")).waiters.length;
+  await db.withLock("left", { ttl: "10m" }, async () => {
+    const controller = new AbortController(), waiting = db.lock("left", { ttl: "10m", signal: controller.signal });
+    await until(waiters);
+    controller.abort(new RangeError("stop"));
+    await rejects(waiting, RangeError, /stop/);
+    equal(await waiters(), 0);
+  });
+}
+
+export async function await_using_releases_a_lock_in_a_browser({ db }) {
+  // Older versions of Node.js cannot parse this syntax, so it is compiled here.
+  const AsyncFunction = (async () => {}).constructor;
+  equal(await new AsyncFunction("db", 'await using lock = await db.lock("using"); return await db.count("using/");')(db), 1);
+  equal(await db.count("using/"), 0);
+}
+
+export async function many_calls_share_a_client_and_a_signal_in_node({ db }) {
+  const { signal } = new AbortController(); // Node.js would print a warning, which fails the test, at the eleventh listener
+  const sums = await Promise.all(range(50).map(() => db.add("shared", 1, { signal })));
+  equal(new Set(sums).size, 50);
+}
+
+// ---- failures
+
+export async function writes_watches_and_locks_survive_kills_of_the_leader({ db, connect, control }) {
+  const watch = await connect(await control("leader_first"), { followLeader: false }).watch({ key: "survivor" });
+  const sums = [];
+  await db.withLock("survivor lock", { ttl: "10m" }, async lock => {
+    for (const _ of range(2)) {
+      let isRunning = true;
+      const writers = range(3).map(async () => {
+        while (isRunning) sums.push(Number(await db.add("survivor")));
+      });
+      const progress = (goal = sums.length + 10) => until(() => sums.length >= goal);
+      await progress();
+      await control("kill_leader");
+      await progress();
+      isRunning = false;
+      await Promise.all(writers);
+      await control("heal");
+    }
+    equal((await db.get(lock.key)).createRevision, lock.token);
+  });
+  const expected = range(sums.length).map(i => i + 1), seen = [];
+  equal(sums.sort((a, b) => a - b), expected);
+  for await (const { events: [event] } of watch)
+    if (seen.push(Number(event.text)) === sums.length) break;
+  equal([seen, (await db.get("survivor")).text], [expected, String(sums.length)]);
+}
+
+export async function a_write_whose_response_is_lost_is_applied_once({ db, connect, controlUrl, endpoints }) {
+  // test_javascript.py passes a batch on to the cluster, and closes the connection without a response.
+  equal(await connect([controlUrl, ...endpoints], { followLeader: false }).add("once"), 1n);
+  equal((await db.get("once")).text, "1");
+}
+
+export async function waiters_and_watches_leave_a_node_that_hangs({ connect, control, endpoints }) {
+  const follower = await control("follower"), others = endpoints.filter(url => url !== follower);
+  const db = connect(others, { followLeader: false }), moving = connect([follower, ...others], { followLeader: false });
+  const watch = await connect([follower, ...others], { followLeader: false }).watch({ key: "hang" }, { heartbeat: 100 });
+  const first = await db.lock("hang", { ttl: "10m" }), waiting = moving.lock("hang", { ttl: "10m" });
+  await until(async () => (await db.request("GET", "/locks/hang")).waiters.length);
+  await control("pause_follower");
+  await first.release();
+  const revision = await db.put("hang", "");
+  equal([(await watch.next()).value.revision, (await waiting).token > first.token], [revision, true]);
+  await (await waiting).release();
+}
+
+export async function a_silent_node_causes_lease_loss_and_true_outcomes_in_node({ connect, control, holdfast }) {
+  const follower = await control("follower");
+  const lease = await connect(follower, { followLeader: false }).lease({ ttl: "1s" });
+  const hasty = connect(follower, { followLeader: false, timeout: 300 });
+  await control("pause_follower");
+  await aborted(lease.signal);
+  equal((await rejects(hasty.put("silent", ""), holdfast.UnavailableError, /may have been applied/)).outcome, "unknown");
+  equal((await rejects(hasty.get("silent"), holdfast.UnavailableError)).outcome, "not_applied");
+  await rejects(hasty.get("silent", { timeout: "1h", signal: AbortSignal.timeout(10) }), Error, /timeout/);
+  await control("kill_paused");
+  const refused = await rejects(hasty.put("silent", ""), holdfast.UnavailableError);
+  equal([refused.code, refused.outcome], ["unreachable", "not_applied"]);
+}
