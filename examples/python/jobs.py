@@ -20,21 +20,33 @@ ATTEMPTS, FAILED = "jobs/attempts/", "jobs/failed/"
 ATTEMPTS_MAX = 3
 
 
+def count_attempt(db: holdfast.Client, job: holdfast.Result, key: str) -> int | None:
+    """Returns the number of this attempt, or None if the claim has ended."""
+    try:
+        counted = db.txn([op.compare(job.claim, revision=job.claim_revision)], [op.add(key)])
+    except holdfast.Error as error:
+        if error.code != "no_space":
+            raise
+        return 1  # The quota leaves no room to count. Run the job anyway, which makes room.
+    return int(counted.results[0].text) if counted else None
+
+
 def run(db: holdfast.Client, name: str, job: holdfast.Result) -> None:
     number = job.key.removeprefix(WAITING)
     still_claimed = [op.compare(job.claim, revision=job.claim_revision)]
+    # These deletes come before each put, so that a job can finish even if the quota is used up.
     remove = [op.delete(job.key), op.delete(job.claim), op.delete(ATTEMPTS + number)]
     # Count the attempt first, because a worker that dies cannot count it afterwards.
-    counted = db.txn(still_claimed, [op.add(ATTEMPTS + number)])
-    if not counted:
+    attempt = count_attempt(db, job, ATTEMPTS + number)
+    if attempt is None:
         return
-    if int(counted.results[0].text) > ATTEMPTS_MAX:
-        if db.txn(still_claimed, [op.put(FAILED + number, job.value or b""), *remove]):
+    if attempt > ATTEMPTS_MAX:
+        if db.txn(still_claimed, [*remove, op.put(FAILED + number, job.value or b"")]):
             print(f"set aside {number}", flush=True)
         return
     print(f"claimed {number}", flush=True)
     time.sleep(float(job.text))
-    recorded = db.txn(still_claimed, [op.put(DONE + number, name), *remove])
+    recorded = db.txn(still_claimed, [*remove, op.put(DONE + number, name)])
     print("finished" if recorded else "lost", number, flush=True)
 
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The programs in examples/python, and the code in the Python client's README, do what they say."""
+import contextlib
 import os
 import re
 import signal
@@ -95,6 +96,21 @@ class Examples(SharedCluster):
             entries = wait_for("the node answers", node.status)["applied_index"] - before
         print(f"{jobs} jobs and {len(workers)} workers took {entries} log entries")
         self.assertLess(entries, 4.5 * jobs) # each worker also has a lease, and a last pop that finds nothing
+
+    def test_the_jobs_example_works_off_a_queue_that_has_filled_the_quota(self):
+        jobs, size = 20, 0
+        with Cluster(1, "--quota=64KiB") as cluster, cluster.client() as db:
+            cluster.wait_ready()
+            db.batch([op.append("jobs/waiting/", "0")] * jobs)
+            for power in range(16, -1, -1): # fills the quota to the last byte
+                with contextlib.suppress(holdfast.Error):
+                    db.put("ballast", "x" * (size + 2**power))
+                    size += 2**power
+            self.assertGreater(size, 50_000)
+            worker = Program.example(cluster.client_environment(), "jobs.py", "work", "worker", "600")
+            self.addCleanup(worker.end)
+            wait_for("all jobs are done", lambda: db.count("jobs/done/") == jobs or worker.poll() is not None, 120)
+            self.assertEqual(db.count("jobs/done/"), jobs, worker.lines[-3:])
 
     def test_the_semaphore_example_passes_on_the_slot_of_a_dead_holder(self):
         holders = [self.launch("semaphore.py", "printers", "2", "3600", "600") for _ in range(2)]
