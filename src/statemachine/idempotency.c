@@ -138,7 +138,8 @@ static struct idempotency_row row_of(const struct saved_result *saved_result)
     return row;
 }
 
-/* The keys that a revert lists do not count, so that pops cannot cause an undo to be refused. */
+/* Returns true if `result` counts against the budget for results with much data.  The keys that a
+ * revert lists are left out, so that a revert still works when pops have used up that budget. */
 static bool has_much_data(const struct command_result *result)
 {
     size_t bytes = 0;

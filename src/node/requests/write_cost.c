@@ -8,8 +8,8 @@
  * times the time spent on applying the last expensive write, measured from its commit to its
  * answer.
  *
- * After a group of moderately expensive writes, the pause is as long as applying the group took. So
- * such writes get at most half of the time. */
+ * After a group of moderately expensive writes, the pause is as long as applying the group took.
+ * So such writes get at most half of the time. */
 #include "write_cost.h"
 
 #include <holdfast/arithmetic.h>

@@ -85,8 +85,10 @@ struct writes {
         struct cost_pause pause; /* The class MODERATELY_EXPENSIVE uses `groups` instead. */
     } expensive[NOT_EXPENSIVE];
     struct cost_groups groups;
-    uint64_t before_group_us; /* When the entry before the last group was applied. */
-    bool waits_for_group;     /* True if only the pause after the last group holds back the next. */
+    /* When the entry before the last group of moderately expensive writes was applied. */
+    uint64_t before_group_us;
+    /* True if the next such group is ready, and waits only for the end of the pause. */
+    bool waits_for_group;
     /* The writes that this node has proposed, in this term or an earlier one, sorted by index. */
     struct op_list proposed;
     struct op_list forwarded; /* The writes that were sent to a leader, and are not answered yet. */

@@ -188,7 +188,9 @@ void claim_scan_pass(struct claim_cache *cache, struct claim_scan *scan, struct 
                      struct slice to, struct slice job, uint64_t counted)
 {
     scan->counted += counted;
-    /* A scan that has dropped its queue's blocks has more jobs than this, and records nothing. */
+    /* Record a block once it is full.  If the queue exceeds QUEUE_BYTES_MAX below, scan->jobs is
+     * not reset.  The count then stays above BLOCK_JOBS_MAX, so this scan records no further block.
+     */
     if (++scan->jobs != BLOCK_JOBS_MAX)
         return;
     struct cached_queue *queue = scan->queue != NULL ? scan->queue : add_queue(cache, prefix, to);
