@@ -47,9 +47,12 @@ TEST(an_appended_key_sorts_after_keys_of_any_origin)
         { "q/00000000000000099999-00000", "~" },
         { "q/~00000000000000099999-00000", "~~" },
         { "q/urgent/00000000000000000001-00000", "~" },
-        { "q/\xc3\xbc"
-          "ber",
-          "\xc3\xbc~" },
+        /* A client that may only write must not learn the names of other keys from the padding. */
+        { "q/\xc3\xbc\xc3\xa4", "\xf4\x8f\xbf\xbf" },
+        { "q/~\x7f", "~\xf4\x8f\xbf\xbf" },
+        { "q/\xf4\x8f\xbf", "\xf4\x8f\xbf\xbf" },
+        { "q/\xf4\x8f\xbf\xbfz", "\xf4\x8f\xbf\xbf~" },
+        { "q/\xfe\xfe", "\xff" },
         { "q/\xff\xff", "\xff\xff" },
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {

@@ -38,6 +38,7 @@
 
 enum {
     INTEGER_TEXT_MAX = 20,
+    PADDING_CHARACTER_MAX = 4, /* The most bytes that padding_character returns. */
     /* A transaction first has a trial run, which only finds out whether the transaction would fail.
      * In that run, a range delete searches the transaction's other operations for keys in its
      * range.  Searching this many operations costs one unit of work (about 50 ns). */
@@ -620,23 +621,41 @@ static struct slice appended_key(const struct step *step, struct slice padding, 
     return slice_of(buf, (size_t)(suffix - buf) + APPEND_SUFFIX_SIZE);
 }
 
+/* Returns the lowest padding character that does not sort before the start of `name`.  The
+ * characters are the highest printable one of ASCII, the highest one of UTF-8, and the highest
+ * byte.  So a key stays ASCII or valid UTF-8 if the other keys of its queue are. */
+static struct slice padding_character(struct slice name)
+{
+    const struct slice tilde = slice_text("~"), last_of_utf8 = slice_text("\xf4\x8f\xbf\xbf");
+    if (slice_has_prefix(name, tilde) || slice_compare(name, tilde) < 0)
+        return tilde;
+    if (slice_has_prefix(name, last_of_utf8) || slice_compare(name, last_of_utf8) < 0)
+        return last_of_utf8;
+    return slice_text("\xff");
+}
+
 /* Writes a key for an appended job to `buf` that sorts after `last`, the last key of the queue.
  *
- * The padding is a tilde, the highest printable character of ASCII.  If the name of `last` itself
- * begins with tildes or higher bytes, the padding begins with those bytes.  So the padding does not
- * grow from one append to the next, and does not split a character of UTF-8. */
+ * The new key repeats the padding that `last` has after the queue's prefix.  It gets one more
+ * padding character only if that is not enough, so the padding does not grow with each append.  No
+ * other part of `last` is copied, because the client may lack the permission to read that key. */
 static struct slice appended_key_after(const struct step *step, struct slice last, char *buf)
 {
-    unsigned char padding[KEY_SIZE_MAX + 1];
-    const unsigned char *name = (const unsigned char *)last.data + step->op->key.size;
-    size_t size = 0;
-    for (; step->op->key.size + size < last.size && name[size] >= '~'; size++)
-        padding[size] = name[size];
+    char padding[KEY_SIZE_MAX + PADDING_CHARACTER_MAX];
+    const char *name = (const char *)last.data + step->op->key.size;
+    size_t name_size = last.size - step->op->key.size, size = 0;
+    struct slice next;
+    for (;; size += next.size) {
+        const struct slice rest = slice_of(name + size, name_size - size);
+        next = padding_character(rest);
+        slice_copy(padding + size, next);
+        if (!slice_has_prefix(rest, next))
+            break;
+    }
     struct slice key = appended_key(step, slice_of(padding, size), buf);
     if (slice_compare(key, last) > 0)
         return key;
-    padding[size] = '~';
-    return appended_key(step, slice_of(padding, size + 1), buf);
+    return appended_key(step, slice_of(padding, size + next.size), buf);
 }
 
 /* Runs a KV_APPEND, which creates a key after all keys of a queue.  Revisions only grow, so the
@@ -644,7 +663,7 @@ static struct slice appended_key_after(const struct step *step, struct slice las
  * named by hand, or were imported from a cluster with higher revisions. */
 static enum err append(const struct step *step)
 {
-    char buf[KEY_SIZE_MAX + sizeof "~" + APPEND_SUFFIX_SIZE];
+    char buf[KEY_SIZE_MAX + PADDING_CHARACTER_MAX + APPEND_SUFFIX_SIZE + 1];
     struct slice key = appended_key(step, slice_of(NULL, 0), buf);
     const struct list_query later = { .prefix = step->op->key, .start = key, .descending = true };
     enum err err = step->run->in_range ? OK : count_read(step, WORK_LOOKUP + key_extra_work(key));
@@ -890,8 +909,8 @@ enum err operation_run(const struct step *step)
 }
 
 /* Counts `n` keys that a range delete or the end of a lease will delete toward the read limit.
- * Deleting a key takes much longer than reading it.  An ordinary entry can delete too few keys for
- * that to matter, but above that class the real cost is counted. */
+ * Deleting a key takes much longer than reading it.  The read limit of an ordinary entry already
+ * allows only about 1,000 keys, so the extra cost is counted only in the higher classes. */
 static enum err count_deletes(const struct step *step, uint64_t n)
 {
     enum { WORK_DELETE = 4 * WORK_LOOKUP };

@@ -430,15 +430,21 @@ static enum err run_append(struct run *run, const struct kv_op *op, struct kv_pa
             last = slice_of((const char *)item->key.data + op->key.size,
                             item->key.size - op->key.size);
     }
-    size_t high = 0;
-    while (high < last.size && ((const unsigned char *)last.data)[high] >= '~')
-        high++;
-    /* The first of three names that sorts last: without padding, with the high bytes of the last
-     * name, and with a tilde after those. */
-    for (int attempt = 0;; attempt++) {
-        char *end = slice_copy(name, slice_of(last.data, attempt > 0 ? high : 0));
-        end += sprintf(end, "%s%020" PRIu64 "-%05d", attempt > 1 ? "~" : "", run->now.revision,
-                       (int)(op - run->ops));
+    static const char *const pads[] = { "", "~", "\xf4\x8f\xbf\xbf", "\xff" };
+    size_t padded = 0;
+    for (int i = 1; i < 4; i++) {
+        struct slice rest = slice_of((const char *)last.data + padded, last.size - padded);
+        if (slice_has_prefix(rest, slice_text(pads[i]))) {
+            padded += strlen(pads[i]);
+            i = 0;
+        }
+    }
+    /* Take the first of these names that sorts after the last name: without padding, with the
+     * padding of the last name, and with each of the padding characters added to that. */
+    for (int attempt = -1;; attempt++) {
+        char *end = slice_copy(name, slice_of(last.data, attempt >= 0 ? padded : 0));
+        end += sprintf(end, "%s%020" PRIu64 "-%05d", attempt >= 0 ? pads[attempt] : "",
+                       run->now.revision, (int)(op - run->ops));
         if (slice_compare(slice_of(name, (size_t)(end - name)), last) > 0)
             return create(run, op, op->key, slice_of(name, (size_t)(end - name)), items);
     }
