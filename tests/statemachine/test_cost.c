@@ -196,14 +196,16 @@ TEST(a_run_of_unflushed_deletes_is_walked_once_and_hides_no_new_key)
         if (round % 3 == 1 && next_random(&random) % 16 != 0 &&
             apply_one(&m, op_delete(key))->err == OK)
             revisions[put] = 0;
-        int from = (int)(next_random(&random) % KEYS), head = from;
-        while (head < KEYS && revisions[head] == 0)
-            head++;
+        bool descending = next_random(&random) % 2 == 0;
+        int from = (int)(next_random(&random) % KEYS), head = descending ? from - 1 : from;
+        while (head >= 0 && head < KEYS && revisions[head] == 0)
+            head += descending ? -1 : 1;
         sprintf(key, "k%07d", from);
-        const struct list_query query = { .start = slice_text(key), .limit = 1, .keys_only = true };
+        struct list_query query = { .limit = 1, .keys_only = true, .descending = descending };
+        *(descending ? &query.end : &query.start) = slice_text(key);
         for (int again = 0; again < 2; again++) {
             struct cost cost = list_cost(&m, statemachine_revision(m.sm), query);
-            EXPECT_EQ(cost.first_revision, head < KEYS ? revisions[head] : 0);
+            EXPECT_EQ(cost.first_revision, head >= 0 && head < KEYS ? revisions[head] : 0);
             EXPECT(!again || cost.work <= HEAD_WORK_MAX);
         }
     }

@@ -108,6 +108,20 @@ static uint64_t work_of(struct machine *m, struct kv_op op, enum write_cost cost
     return UINT64_MAX - work;
 }
 
+TEST(only_the_first_append_walks_over_unflushed_deletes)
+{
+    enum { JOBS = 5000 };
+    struct machine m;
+    machine_init(&m);
+    set_many(&m, "q/~", JOBS);
+    machine_flush(&m);
+    uint64_t usual = work_of(&m, op_append("other/"), NOT_EXPENSIVE);
+    work_of(&m, op_delete_prefix("q/"), EXPENSIVE_READS);
+    ck_assert_uint_ge(work_of(&m, op_append("q/"), NOT_EXPENSIVE), JOBS);
+    ck_assert_uint_le(work_of(&m, op_append("q/"), NOT_EXPENSIVE), 2 * usual);
+    machine_fini(&m);
+}
+
 /* The mean work of a pop, while each pop is followed by the end of a random claimed job. */
 static uint64_t work_per_pop(uint32_t claims)
 {

@@ -97,6 +97,12 @@ struct blob *key_gaps_end(struct key_gaps *gaps, struct slice key)
     return gap != NULL ? gap->end : NULL;
 }
 
+struct blob *key_gaps_start(struct key_gaps *gaps, struct slice key)
+{
+    const struct key_gap *gap = find_gap(gaps, key);
+    return gap != NULL && !slice_equal(gap->after, key) ? gap->after_bytes : NULL;
+}
+
 void key_gaps_clear(struct key_gaps *gaps)
 {
     while (!RB_EMPTY(gaps))

@@ -368,7 +368,7 @@ static enum err merge(struct listing *listing)
     struct list_result *result = listing->result;
     while (!live->ended || !deleted->ended) {
         enum err err = OK;
-        if (deleted->ended && !listing->query->descending)
+        if (deleted->ended)
             err = mvcc_pass_tombstones(listing->mvcc, live, listing->work);
         if (err == OK && live->ended && deleted->ended)
             break;

@@ -20,11 +20,12 @@
 enum { GAP_WORK_MIN = WORK_LOOKUP };
 
 /* Moves `walk` past the deleted key that it is on.  If that key lies in a range that `gaps` records
- * as empty, jumps to the end of the range. */
+ * as empty, jumps to the far side of the range. */
 static enum err pass_one(struct mvcc *mvcc, struct walk *walk, struct key_gaps *gaps,
                          uint64_t *work)
 {
-    const struct blob *end = key_gaps_end(gaps, walk->key);
+    const struct blob *end =
+        walk->range.backward ? key_gaps_start(gaps, walk->key) : key_gaps_end(gaps, walk->key);
     mvcc_spend_step(mvcc, walk, work);
     if (end == NULL)
         return walk_next(walk);
@@ -46,7 +47,12 @@ enum err mvcc_pass_tombstones(struct mvcc *mvcc, struct walk *walk, uint64_t *wo
         last = walk->key;
         err = pass_one(mvcc, walk, gaps, work);
     }
-    if (err == OK && work_before - *work >= GAP_WORK_MIN)
-        key_gaps_add(gaps, first, walk->ended ? last : walk->key);
-    return err;
+    if (err != OK || work_before - *work < GAP_WORK_MIN)
+        return err;
+    struct slice reached = walk->ended ? last : walk->key;
+    if (walk->range.backward)
+        key_gaps_add(gaps, reached, first);
+    else
+        key_gaps_add(gaps, first, reached);
+    return OK;
 }

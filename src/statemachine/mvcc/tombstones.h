@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 /* Advances the iterator `walk` to the next row that exists, past the keys that the write buffer
- * marks as deleted.  The iterator must go forward over TABLE_KEYS or a table of leases.  If the
+ * marks as deleted.  The iterator must be over TABLE_KEYS or a table of leases.  If the
  * time budget `*work` runs out first, the iterator stays on a deleted key. */
 MUST_CHECK enum err mvcc_pass_tombstones(struct mvcc *mvcc, struct walk *walk, uint64_t *work);
 
