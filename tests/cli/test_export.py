@@ -320,7 +320,7 @@ class Commands(SharedCluster):
             (b"hi", None, "not a Holdfast backup"), (bytes(512) + whole[512:], None, "damaged at byte 0"),
             (bytes(16) + b"\xed\xda\x0c\xed" + bytes(9000), None, "snapshot of etcd"),
             (gzip.compress(whole), None, "is compressed"), (lzma.compress(whole[:100]), None, "is compressed"),
-            (lines_of({"key": "a", "value": "1"}), None, "holdfast import"), (None, None, "not a regular file")]
+            (lines_of({"key": "a", "value": "1"}), None, "holdfast import"), (None, None, "a directory without backups")]
         data = os.path.join(self.cluster.directory, "restored")
         for number, (content, sha256, message) in enumerate(table):
             file = self.cluster.directory if content is None else self.write(f"backup{number}", content)
