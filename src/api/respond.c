@@ -303,7 +303,7 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_TOKEN_EXISTS] = "GET /auth/tokens lists the tokens",
     [ERR_NO_LEASE] =
         "POST /leases creates a new one; GET /leases lists yours; a key with a ttl has "
-        "a lease of its own, which only POST /touch?key=KEY&ttl=30s renews",
+        "a lease of its own, which takes no other keys",
     [ERR_KEY_REUSED] = "use a new key for each request; reuse a key only to retry the same request",
     [ERR_IDEMPOTENCY_FULL] =
         "acknowledge responses with Idempotency-Done, or shorten --idempotency-window",

@@ -208,6 +208,9 @@ static void on_renewal_logged(struct op *logged)
     } else if (!waiting.is_own && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
         submit_keepalive(node, waiting.op);
     } else {
+        /* For an own lease the entry is the renewal itself, and may still be applied. */
+        if (waiting.is_own)
+            waiting.op->outcome = logged->outcome;
         node_complete(node, waiting.op, logged->err);
     }
     internal_op_done(logged);

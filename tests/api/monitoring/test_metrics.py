@@ -118,7 +118,8 @@ class Metrics(unittest.TestCase):
                 wait_for("the key is set", lambda: node.put(key, b"", f"?ttl={ttl}").status == 200)
             with Watch(node, prefix="a/"):
                 wait_for("the watch is counted", lambda: value("watches") == 1)
-            wait_for("one lease expires", lambda: value("leases") == value("leased_keys") == 1)
+            self.assertEqual(node.request("POST", "/leases", '{"ttl":"1h"}').status, 201)
+            wait_for("one key expires", lambda: value("leases") == value("leased_keys") == 1)
             self.assertGreater(value("leases_expired_total"), 0)
             self.assertEqual(value("history_revisions"), value("revision") - 1)
             self.assertGreater(value("history_bytes"), 0)
