@@ -37,6 +37,8 @@ struct charge_limit {
      * the members' space reports.  If the counter has moved on, this node's own report has changed,
      * so `quorum` must be recomputed. */
     uint32_t own_changes;
+    /* The log index of the configuration whose voters `quorum` describes. */
+    raft_index configuration_index;
 
     struct compaction_need need;
 
@@ -76,6 +78,7 @@ static void combine_reports(struct node *node)
     struct space_report followers[MEMBERS_MAX];
     uint32_t n_followers = 0;
     limit->has_all_reports = true;
+    limit->configuration_index = configs_last_index(node);
     limit->copies_free_bytes = UINT64_MAX;
     for (uint32_t i = 0; i < current->members.n; i++) {
         const struct raft_member *member = &current->members.at[i];
@@ -200,8 +203,9 @@ uint64_t charge_limit_lacking_bytes(const struct node *node)
     uint64_t lacking = excess(needed, limit->quorum.with_leader.free_bytes);
     /* Ask for a compaction only once every voter has reported its free space.  A compaction cannot
      * be undone, and a report that is still to come may show that a majority has enough space after
-     * all. */
-    if (lacking == 0 || !limit->quorum.is_known || !limit->has_all_reports)
+     * all.  So may the report of a voter that was added after the reports were combined. */
+    if (lacking == 0 || !limit->quorum.is_known || !limit->has_all_reports ||
+        limit->configuration_index != configs_last_index(node))
         return 0;
     struct leader_facts leader = leader_facts(node);
     if (space_decide_others_suffice(&leader, needed) && leadership_has_successor(node))
@@ -239,7 +243,8 @@ void charge_limit_run(struct node *node)
         *limit = (struct charge_limit){ 0 };
         return;
     }
-    if (node_now(node) >= limit->valid_until_ms || limit->own_changes != own_changes) {
+    if (node_now(node) >= limit->valid_until_ms || limit->own_changes != own_changes ||
+        limit->configuration_index != configs_last_index(node)) {
         limit->valid_until_ms = node_now(node) + node->config.heartbeat_ms;
         limit->own_changes = own_changes;
         combine_reports(node);
