@@ -14,8 +14,16 @@
 
 struct change_page;
 
-/* A page stores at most this many encodings.  A further format is encoded anew for each watch. */
-enum { CHANGE_PAGE_ENCODINGS_MAX = 8 };
+/* Stored encodings count against no client's memory limit, so a page limits their number and their
+ * size.  A format that is not stored is encoded anew for each watch. */
+enum {
+    CHANGE_PAGE_ENCODINGS_MAX = 8,
+    /* All encodings of a page together have at most CHANGE_PAGE_GROWTH_MAX times the size of its
+     * changes, plus CHANGE_PAGE_EXTRA_BYTES.  The extra bytes are for short changes, whose JSON
+     * consists mostly of field names. */
+    CHANGE_PAGE_GROWTH_MAX = 4,
+    CHANGE_PAGE_EXTRA_BYTES = 64 * 1024,
+};
 
 /* Takes ownership of `changes`, and returns a page with one reference. */
 struct change_page *change_page_new(struct kv_page changes);

@@ -46,14 +46,27 @@ static const struct watch_read *find(const struct watch_reads *recent,
 {
     for (unsigned i = 0; i < count_kept(recent); i++) {
         const struct watch_read *read = &recent->reads[i];
-        if (read->from.revision == from.revision && read->from.sub == from.sub &&
-            read->keys_only == query->keys_only && read->previous_from == query->previous_from &&
+        if (read->lower != NULL && read->from.revision == from.revision &&
+            read->from.sub == from.sub && read->keys_only == query->keys_only &&
+            read->previous_from == query->previous_from &&
             slice_equal(blob_slice(read->lower), query->lower) &&
             slice_equal(blob_slice(read->upper), query->upper) &&
             slice_equal(blob_slice(read->match), query->match))
             return read;
     }
     return NULL;
+}
+
+/* Forgets the oldest reads, as far as WATCH_READS_BYTES_MAX requires. */
+static void limit_bytes(struct watch_reads *recent)
+{
+    size_t bytes = 0;
+    for (unsigned age = 0; age < count_kept(recent); age++) {
+        struct watch_read *read = &recent->reads[(recent->n_made - 1 - age) % WATCH_READS_KEPT];
+        bytes += change_page_changes(read->page)->size;
+        if (age > 0 && bytes > WATCH_READS_BYTES_MAX)
+            forget(read);
+    }
 }
 
 /* Reads the changes from the state machine, and remembers them in place of the oldest read. */
@@ -80,6 +93,7 @@ static enum err read_anew(struct watch_reads *recent, struct node *node,
                                  .from = from,
                                  .to = to,
                                  .page = changes.size > 0 ? change_page_new(changes) : NULL };
+    limit_bytes(recent);
     *out = read;
     return OK;
 }

@@ -12,14 +12,19 @@
 #include <holdfast/op.h>
 #include <holdfast/raft.h>
 
-/* The watches of one range are served one after the other, so they need only one remembered read.
- * More are needed for watches that have fallen behind, which arrive in any order. */
-enum { WATCH_READS_KEPT = 16 };
+enum {
+    /* The watches of one range are served one after the other, so they need only one remembered
+     * read.  More are needed for watches that have fallen behind, which arrive in any order. */
+    WATCH_READS_KEPT = 16,
+    /* Older reads are forgotten until the changes of all remembered reads have at most this size.
+     * The latest read is remembered even if it alone is larger. */
+    WATCH_READS_BYTES_MAX = 8 * 1024 * 1024,
+};
 
 /* One remembered read.  Only watch_reads.c uses the fields. */
 struct watch_read {
-    /* Copies of the settings of the watch that made the read.  `lower` is NULL in an unused slot.
-     */
+    /* These five fields are copies of the settings of the watch that made the read.  `lower` is
+     * NULL in an unused slot. */
     struct blob *lower, *upper, *match;
     bool keys_only;
     uint64_t previous_from;
