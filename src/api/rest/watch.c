@@ -60,8 +60,8 @@ struct watching {
 /* ---- Formatting changes once for all watches that get the same page */
 
 /* Returns a new reference to the text that `encode` makes of the changes in call->op.  Another
- * watch with the same format may have made the text.  So `encode` must use nothing of the call
- * except the changes, the watch's format, and the position behind the changes. */
+ * watch with the same format may have made the text.  So the result of `encode` may depend only on
+ * the changes, the watch's format, and the position in the history at which the changes end. */
 static struct blob *shared_text(struct call *call, struct blob *(*encode)(void *call))
 {
     const struct watching *watching = call->ctx;

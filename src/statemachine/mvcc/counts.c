@@ -40,9 +40,9 @@ enum {
     /* Each turn reopens its cursors, so later turns are longer.  They get an additional share of
      * the work that the method has spent so far. */
     TURN_GROWTH_DIVISOR = 2,
-    /* If a derivation has cost at most this much, its result replaces its source in the cache.  The
-     * source can be derived again just as cheaply, and a list with many pages then occupies one
-     * entry instead of pushing the entries of other lists out. */
+    /* If a derivation has cost at most this much work, its result replaces its source in the cache,
+     * because the source can be derived again just as cheaply.  A list with many pages then
+     * occupies only one entry, and does not push the entries of other lists out. */
     CHEAP_DERIVATION_WORK = 8192,
 };
 

@@ -145,8 +145,8 @@ static size_t bytes_max_of(const struct list_query *query)
     return query->bytes_max > 0 ? query->bytes_max : PAGE_BYTES_MAX;
 }
 
-/* Makes room for the next item, of `item_size` bytes.  A page that grows in small steps is copied
- * at most of those steps.  So once a page has turned out to be large, it gets all the room that it
+/* Makes room for the next item, of `item_size` bytes.  Each time a page grows, its content may be
+ * copied.  So once a page has turned out to be large, it gets all the room that it
  * will need if its further items are as large as the earlier ones. */
 static void grow_page(const struct listing *listing, size_t item_size)
 {

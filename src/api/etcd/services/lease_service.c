@@ -130,8 +130,8 @@ static void on_renewed(struct call *child)
         send_renewal(call, renewal->id, 0);
     else
         rpc_fail(call, error_of(op->err, NULL));
-    /* New input wakes the stream by itself.  So receive_keepalives needs to run only if it has
-     * stopped at the limit, or waits for the last renewal in order to end the stream. */
+    /* New input wakes the stream anyway.  So a wake is needed here only if receive_keepalives has
+     * stopped at RENEWALS_MAX, or is waiting for the last renewal in order to end the stream. */
     if (*in_flight == RENEWALS_MAX || stream_input_ended(call))
         stream_wake(call);
     *in_flight -= 1;
