@@ -105,6 +105,9 @@ struct command {
      * array that the caller passed to command_decode. */
     uint32_t n;
     struct kv_op *ops;
+    /* True if the program fails with ERR_NOT_READY unless its guards hold, or its pops find keys
+     * (command_program.h). */
+    bool must_be_ready;
     struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
     uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
     uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */

@@ -10,7 +10,12 @@
  *   3  KV_GET b
  *
  * A program is atomic.  A KV_GUARD sees the state as it was before the program began.  Every other
- * operation sees the effects of the operations before it. */
+ * operation sees the effects of the operations before it.
+ *
+ * The program of a request that waits (?wait=) has the flag `must_be_ready`.  If such a program
+ * begins with a guard, it is *ready* if all its guards hold.  Otherwise it is ready if each of its
+ * pops finds a key.  A program that is not ready fails with ERR_NOT_READY, changes nothing, and
+ * stores no result under its idempotency key. */
 #ifndef HOLDFAST_COMMAND_PROGRAM_H
 #define HOLDFAST_COMMAND_PROGRAM_H
 
@@ -118,7 +123,8 @@ struct kv_op {
      *     KV_ADD    the increment, as an int64_t
      *     KV_GUARD  the operand of the comparison, except for ASPECT_VALUE
      *     KV_GET    the most keys to return from a prefix or range, from 1 to PAGE_KEYS_MAX;
-     *               unused if `deferrable` is set */
+     *               unused if `deferrable` is set
+     *     KV_POP    with `dry_run`, the number of items that the pop must find */
     uint64_t number;
     enum kv_condition condition;
     /* For CONDITION_REVISION, the revision that the key is expected to have.
@@ -156,7 +162,9 @@ struct kv_op {
      * the past revision to read at, or 0 to read the current state. */
     uint64_t as_of;
 
-    bool dry_run; /* If set, a KV_REVERT only reports what it would change. */
+    /* If set, a KV_REVERT only reports what it would change.  A KV_POP with this flag takes
+     * nothing.  It only tests whether the queue has `number` items that are not taken. */
+    bool dry_run;
 
     /* A KV_GUARD compares one property of a key (`aspect`) with an operand, as in "version < 3".
      * `relation` is the operator, and the operand is the field `number` or `value`. */
@@ -171,8 +179,15 @@ struct kv_op {
 static inline bool kv_op_writes(const struct kv_op *op)
 {
     return op->type == KV_SET || op->type == KV_ADD || op->type == KV_DELETE ||
-           op->type == KV_APPEND || op->type == KV_POP || op->type == KV_TOUCH ||
-           (op->type == KV_REVERT && !op->dry_run);
+           op->type == KV_APPEND || op->type == KV_TOUCH ||
+           ((op->type == KV_REVERT || op->type == KV_POP) && !op->dry_run);
+}
+
+/* Returns the type of the operations that decide whether the program `ops` is ready: KV_GUARD or
+ * KV_POP.  The program has `n` operations. */
+static inline enum kv_op_type program_awaited_type(const struct kv_op *ops, uint32_t n)
+{
+    return n > 0 && ops[0].type == KV_GUARD ? KV_GUARD : KV_POP;
 }
 
 /* A KV_POP has two prefixes: `key` for the items of its queue, and `to` for the keys that mark
@@ -195,5 +210,11 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
  * is invalid or the command is too large. */
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
+/* Returns a copy of the encoded program `command` in which the flag `must_be_ready` is set or
+ * cleared.  The command may have a header, which is copied too. */
+struct blob *command_encode_must_be_ready(struct slice command, bool must_be_ready);
+/* Returns true if the command is a program with the flag `must_be_ready`.  Only the first bytes are
+ * examined, so the command may still be invalid. */
+bool command_must_be_ready(struct slice command);
 
 #endif

@@ -114,7 +114,10 @@ struct command_result {
     /* True if the write was a retry: this whole result was stored by an earlier log entry with the
      * same idempotency key. */
     bool replayed;
-    uint32_t failed_op; /* After an error, the index of the operation that failed. */
+    /* After an error, the index of the operation that failed.  After ERR_NOT_READY, only the
+     * operations of program_awaited_type are counted: 1 names the second guard or the second
+     * pop. */
+    uint32_t failed_op;
     /* With ERR_CONDITION_FAILED, the current revision of the key whose condition failed, or 0 if
      * the key is absent. */
     uint64_t failed_revision;

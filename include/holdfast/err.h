@@ -61,6 +61,9 @@ enum err {
     ERR_WITNESS,
     ERR_TIMEOUT,
     ERR_INTERNAL,
+    /* The condition of a request that waits (?wait=) does not hold yet.  The node continues to
+     * wait, so clients never see this error. */
+    ERR_NOT_READY,
     /* The remaining errors come from the storage and from start-up.  Clients never see them. */
     ERR_NOT_FOUND, /* A stored record, a file or a directory does not exist. */
     ERR_LOCKED,    /* Another process has locked the data directory. */

@@ -44,7 +44,7 @@ struct http_header {
 
 /* The server calls an http_cancel_fn, from the event loop, when it wants to abandon a request that
  * the handler has not answered yet.  For HTTP/1, it does so only after the request has waited for
- * `evict_after_ms`.
+ * `evict_after_ms`, unless the handler has called http_request_notice_hang_up.
  *
  * HTTP_HUNG_UP means that the client has disconnected.  Return true to let the server close the
  * connection.
@@ -291,6 +291,10 @@ uint64_t http_request_address_client(const struct http_request *request);
  * against its IP address.  This affects the per-client limits on connections and buffer memory
  * (budget.h).  Does nothing if `client` is anonymous. */
 void http_request_set_client(struct http_request *request, uint64_t client);
+/* Makes the server report HTTP_HUNG_UP (see http_cancel_fn) as soon as the client closes the
+ * connection or its sending side, instead of after `evict_after_ms`.  Use this function if the
+ * request may take effect long after its arrival. */
+void http_request_notice_hang_up(struct http_request *request);
 /* Marks the request's connection as belonging to a cluster member.  From now on the connection is
  * read at normal priority and is exempt from the memory limit.  When the server reaches its
  * connection limit, it closes idle untrusted connections before this one. */

@@ -74,6 +74,8 @@ enum {
     OWN_LEASE_RANDOM_BITS = 32,
     /* A lock's keys consist of its name plus a lease id, so the name must leave room for the id. */
     LOCK_NAME_MAX = KEY_SIZE_MAX - 32,
+    /* The most clients that may hold one lock together (?limit=). */
+    LOCK_HOLDERS_MAX = 256,
     IDEMPOTENCY_KEY_MAX = 64,
     /* With the header Idempotency-Done, a write lists the idempotency keys of earlier writes
      * that the client will not retry.  The header may list this many keys. */
@@ -90,7 +92,9 @@ enum {
 
     /* ---- watches */
 
-    WATCHES_MAX = 64 * 1024, /* The number of open watches on one node. */
+    /* The number of open watches on one node.  A batch or transaction that waits (?wait=) counts as
+     * a watch. */
+    WATCHES_MAX = 64 * 1024,
     /* A watch receives its changes in portions of about this size, which consist of whole
      * revisions. */
     WATCH_BYTES = 256 * 1024,
@@ -98,9 +102,12 @@ enum {
      * portions. */
     WATCH_REVISION_BYTES = 1024 * 1024,
     WATCH_HEARTBEAT_MIN_MS = 100,
-    /* The upper limit for a watch's heartbeat interval, and for the duration of a long poll
-     * (?wait=). */
+    /* The upper limit for a watch's heartbeat interval, and for the parameter ?wait= of any
+     * request. */
     WATCH_WAIT_MAX_MS = 10 * 60 * 1000,
+    /* The most comparisons and operations in a batch or transaction that waits (?wait=).  The node
+     * compares each pop of such a request with all operations before the pop. */
+    WAITING_OPS_MAX = 256,
 
     /* ---- roles, tokens and logins */
 

@@ -350,6 +350,9 @@ struct node_stats {
     uint64_t history_revisions, history_bytes;
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
     uint64_t idempotency_keys;
+    /* For writes that wait until they are ready: how many are waiting now, how many attempts were
+     * not ready after all, and how many waits have timed out. */
+    uint64_t waiters, wait_attempts_lost, waits_timed_out;
     uint64_t page_wait_us; /* The total time that the event loop has waited for reads from disk. */
     /* How long this node's event loop may block on disk reads, as currently announced to its peers.
      * The peers add this time to their timeouts. */

@@ -114,12 +114,19 @@ struct write_op {
     /* True if the write releases something, such as a lock, that a failed request had acquired.  A
      * node accepts cleanup writes even while it is shutting down. */
     bool is_cleanup;
+    /* If not 0, the write waits until its command is ready (command_program.h), at most until this
+     * time on the monotonic clock.  Then the command is applied as it is.  The command must have
+     * the flag `must_be_ready`, and at most WAITING_OPS_MAX operations apart from its KV_SKIP.  The
+     * op's `deadline_ms` limits only the time until the wait begins. */
+    uint64_t wait_until_ms;
+    uint32_t attempt_ms; /* For a write that waits, the timeout of each attempt to apply it. */
 
     /* The node returns its result in the following fields. */
 
     /* The state machine's result, even if the state machine refused the command. NULL if the write
      * ended without such a result, for example after a timeout. */
     const struct command_result *result;
+    uint64_t waited_us; /* For how long a write with `wait_until_ms` has waited. */
     /* How long the stages of the write took. Only the leader measures them, and a stage that was
      * not completed has the value 0. */
     struct write_timing {
@@ -408,7 +415,11 @@ struct watch_cursor {
 };
 
 struct watch_op {
-    struct watch_cursor *cursor; /* The submitter sets only this field. */
+    /* The submitter sets `cursor` and `is_internal`. */
+    struct watch_cursor *cursor;
+    /* True if the node itself watches, on behalf of writes that wait.  Those writes count against
+     * WATCHES_MAX, so the watch does not. */
+    bool is_internal;
 
     /* The node returns the changes to the watched keys here, oldest first. Read them with
      * kv_page_next_change.  The bytes belong to `page`, so do not change or free them. */
@@ -667,6 +678,12 @@ void op_set_why(struct op *op, const char *why);
 static inline bool op_is_write(const struct op *op)
 {
     return op->type == OP_WRITE || op->type == OP_KEEPALIVE;
+}
+
+/* Returns true if the request is a write that waits until its command is ready. */
+static inline bool op_waits(const struct op *op)
+{
+    return op->type == OP_WRITE && op->write.wait_until_ms != 0;
 }
 
 static inline bool op_is_read(const struct op *op)

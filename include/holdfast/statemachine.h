@@ -98,6 +98,9 @@ struct moment statemachine_applied_moment(const struct statemachine *sm);
 uint64_t statemachine_keys(const struct statemachine *sm);
 /* Returns how many results are stored for retries of writes with an idempotency key. */
 uint64_t statemachine_idempotency_keys(const struct statemachine *sm);
+/* Returns true if a result is stored under the idempotency key `key` of the token with this id. The
+ * result may have expired, and then only waits to be dropped. */
+bool statemachine_has_result(const struct statemachine *sm, uint64_t token, struct slice key);
 
 /* Returns a checksum of the whole replicated state, which is equal on all nodes at the same applied
  * index.  Nodes compare it to detect diverged data (docs/internals/STORAGE.md, "The digest"). */

@@ -256,6 +256,9 @@ static void on_returned(struct call *call)
     }
     call_release_op(call);
     record_overload(&call->op);
+    /* The time that a client has asked to wait is not latency, and does not make a request slow. */
+    if (op_waits(&call->op))
+        call->started_us += call->op.write.waited_us;
     call->has_node_status = true;
     if (call->idempotency_sent && op_write_result(&call->op) != NULL)
         call->replayed = call->replayed || call->op.write.result->replayed;
@@ -453,7 +456,7 @@ void call_submit(struct call *call, enum op_type type, void (*finish)(struct cal
     call_submit_op(call, finish);
 }
 
-void call_write(struct call *call, struct blob *command, void (*finish)(struct call *))
+static struct write_op *prepare_write(struct call *call, struct blob *command)
 {
     if (command != NULL && idempotency_is_given(&call->idempotency) && !call->idempotency_sent) {
         struct blob *plain = command;
@@ -463,6 +466,24 @@ void call_write(struct call *call, struct blob *command, void (*finish)(struct c
     }
     call->is_write = call->is_write || command == NULL || !command_is_readonly(blob_slice(command));
     call_prepare(call, OP_WRITE)->write.command = command;
+    return &call->op.write;
+}
+
+void call_write(struct call *call, struct blob *command, void (*finish)(struct call *))
+{
+    prepare_write(call, command);
+    call_submit_op(call, finish);
+}
+
+void call_write_when_ready(struct call *call, struct blob *program, void (*finish)(struct call *))
+{
+    struct write_op *write =
+        prepare_write(call, command_encode_must_be_ready(blob_slice(program), true));
+    blob_unref(program);
+    write->wait_until_ms = call_now_ms(call) + call->parameters.wait_ms;
+    write->attempt_ms = call->parameters.timeout_ms;
+    /* Without this, a pop could take a job for a client that has just disconnected. */
+    http_request_notice_hang_up(call->http);
     call_submit_op(call, finish);
 }
 

@@ -268,6 +268,9 @@ void call_read_available(struct call *call, void (*finish)(struct call *));
 /* Submits an encoded command as a write, and takes over the caller's reference to `command`.  One
  * call may submit several writes in turn. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
+/* Like call_write, but the node applies `program` only when it is ready (command_program.h), or
+ * when the time in the request's ?wait= is up.  `program` must not be NULL. */
+void call_write_when_ready(struct call *call, struct blob *program, void (*finish)(struct call *));
 void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct call *));
 void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct call *));
 void call_list(struct call *call, const struct list_query *query, uint64_t revision,

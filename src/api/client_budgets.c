@@ -95,13 +95,21 @@ static uint64_t cost_of_write(const struct call *call)
     return MIN(MAX(command != NULL ? command->size : 0, least), most);
 }
 
+static bool hold_or_record(struct call *call, enum api_budget which, uint64_t amount)
+{
+    if (call_hold(call, which, amount))
+        return true;
+    budgets_record(which);
+    return false;
+}
+
 bool call_hold_op(struct call *call)
 {
     const struct op *op = &call->op;
     enum api_budget which;
     if (!call->has_client)
         return true;
-    if (op->type == OP_WATCH)
+    if (op->type == OP_WATCH || op_waits(op))
         which = BUDGET_WATCHES;
     else if (op_is_write(op))
         which = BUDGET_WRITES;
@@ -111,14 +119,16 @@ bool call_hold_op(struct call *call)
         return true;
     if (which == BUDGET_WATCHES && call->is_evicted)
         return false;
-    if (call_hold(call, which, which == BUDGET_WRITES ? cost_of_write(call) : 1))
-        return true;
-    budgets_record(which);
-    return false;
+    if (!hold_or_record(call, which, which == BUDGET_WRITES ? cost_of_write(call) : 1))
+        return false;
+    /* A write that waits keeps its command in memory for minutes. */
+    return !op_waits(op) || hold_or_record(call, BUDGET_MEMORY, op->write.command->size);
 }
 
 void call_release_op(struct call *call)
 {
+    if (op_waits(&call->op))
+        call_release(call, BUDGET_MEMORY, call->held[BUDGET_MEMORY]);
     call_release(call, BUDGET_READS, call->held[BUDGET_READS]);
     call_release(call, BUDGET_WATCHES, call->held[BUDGET_WATCHES]);
     call_release(call, BUDGET_WRITES, call->held[BUDGET_WRITES]);

@@ -37,7 +37,8 @@ static bool can_free(const struct call *call, enum api_budget which, uint64_t cl
         return false;
     if (is_etcd_stream(call))
         return call->held[BUDGET_MEMORY] > 0;
-    return call->held[which] > 0 && (call->op.type == OP_WATCH || op_is_read(&call->op));
+    const struct op *op = &call->op;
+    return call->held[which] > 0 && (op->type == OP_WATCH || op_is_read(op) || op_waits(op));
 }
 
 /* Makes the call end soon.  The call is not freed yet, so it is safe to use this function while

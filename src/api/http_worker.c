@@ -54,7 +54,8 @@ void api_handle(void *api, struct http_request *request)
 
 /* The HTTP server calls this to cancel a waiting request, either because its client has hung up, or
  * because the server wants to close the connection to make room for other clients.  Returns true if
- * the request is being cancelled.  A hang-up cancels a read, but never a write. */
+ * the request is being cancelled.  A hang-up cancels a read, but a write only if the write waits
+ * for a condition (?wait=). */
 static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_reason why)
 {
     struct call *call = http_request_user(request);
@@ -63,7 +64,7 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     const struct op *op = &call->op;
     bool may_end;
     if (op_is_write(op))
-        may_end = why == HTTP_CONNECTION_NEEDED;
+        may_end = why == HTTP_CONNECTION_NEEDED || op_waits(op);
     else if (op->type == OP_BACKUP_OPEN || op->type == OP_DEFRAG)
         may_end = call->hung_up;
     else

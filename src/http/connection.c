@@ -21,6 +21,7 @@
 
 #include <errno.h>
 #include <netinet/tcp.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -184,12 +185,31 @@ static void read_tls(struct connection *connection)
     }
 }
 
+bool connection_has_hung_up(const struct connection *connection)
+{
+    struct pollfd poll_fd = { .fd = connection->fd, .events = POLLRDHUP };
+    return poll(&poll_fd, 1, 0) == 1;
+}
+
+/* Called when input arrives while a request is being handled or answered.  If that input is the end
+ * of the stream, a handler may want to know at once.  The connection stays open, because a client
+ * that has only shut down its sending side still reads the response. */
+static void suspend_reading(struct connection *connection)
+{
+    const struct http_server *server = connection->server;
+    struct http_request *request = connection->request;
+    event_del(connection->readable);
+    if (connection->phase == PHASE_HANDLING && request != NULL && request->notices_hang_up &&
+        server->config.cancel != NULL && connection_has_hung_up(connection))
+        server->config.cancel(server->arg, request, HTTP_HUNG_UP);
+}
+
 /* Reads the socket once, or suspends reading while a request is being handled or answered.  The
  * connection may be freed when this function returns. */
 static void read_socket(struct connection *connection)
 {
     if (connection->phase == PHASE_HANDLING || connection->phase == PHASE_WRITING)
-        event_del(connection->readable);
+        suspend_reading(connection);
     else if (connection->secure)
         read_tls(connection);
     else

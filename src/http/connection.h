@@ -47,6 +47,10 @@ void connection_let_evhttp_read(struct connection *connection, bool allowed);
 /* Makes the connection read its socket again.  Reading is suspended while a request is handled and
  * answered. */
 void connection_resume_reading(struct connection *connection);
+/* Asks the kernel whether the client has closed the connection.  The socket is not read while a
+ * request is handled or answered, so the server would not notice otherwise.  A client that has only
+ * shut down its sending side also counts as closed. */
+bool connection_has_hung_up(const struct connection *connection);
 /* Replaces evhttp's callbacks on the bufferevent.  The new callbacks, which may be NULL, get the
  * connection as their argument.  From now on, an error or the end of the input closes the
  * connection. */

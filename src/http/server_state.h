@@ -215,6 +215,7 @@ struct http_server {
 
 struct http_request {
     bool answered;
+    bool notices_hang_up;       /* Set by http_request_notice_hang_up. */
     bool secure;                /* True if the request arrived through TLS. */
     struct http_server *server; /* Use `server` only while `connection` is not NULL. */
     /* Becomes NULL when the connection ends before the request is freed. */

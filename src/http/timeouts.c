@@ -19,7 +19,6 @@
 #include <holdfast/tls.h>
 
 #include <netinet/tcp.h>
-#include <poll.h>
 #include <sys/param.h>
 
 enum {
@@ -62,15 +61,6 @@ static void abort_timed_out(struct connection *connection)
     connection_abort(connection);
 }
 
-/* Asks the kernel whether the client has closed the connection.  We do not read the socket while a
- * request is handled or answered, so we would not notice otherwise.  A client that has only shut
- * down its sending side also counts as closed. */
-static bool has_hung_up(const struct connection *connection)
-{
-    struct pollfd poll_fd = { .fd = connection->fd, .events = POLLRDHUP };
-    return poll(&poll_fd, 1, 0) == 1;
-}
-
 /* Returns true once every `period` timer ticks.  The file descriptor serves as an offset, so that
  * the connections are not all checked at the same tick. */
 static bool is_check_due(const struct connection *connection, unsigned period)
@@ -104,7 +94,8 @@ static void check_output(struct connection *connection)
     /* With TLS, the output buffer shrinks only when a large piece has been written completely.  So
      * measure progress by the bytes written to the socket instead. */
     uint64_t progress = connection->secure ? tls_written(connection->bev) : left;
-    if (waits_for_us && is_check_due(connection, TICKS_PER_CHECK) && has_hung_up(connection)) {
+    if (waits_for_us && is_check_due(connection, TICKS_PER_CHECK) &&
+        connection_has_hung_up(connection)) {
         connection_abort(connection);
     } else if (progress != connection->write_progress || waits_for_us) {
         connection->write_progress = progress;
@@ -126,8 +117,9 @@ static void check_pending_request(struct connection *connection, uint64_t passed
             abort_timed_out(connection);
         return;
     }
-    if (passed_ms >= server->config.evict_after_ms && server->config.cancel != NULL &&
-        has_hung_up(connection) &&
+    bool is_due =
+        passed_ms >= server->config.evict_after_ms || connection->request->notices_hang_up;
+    if (is_due && server->config.cancel != NULL && connection_has_hung_up(connection) &&
         server->config.cancel(server->arg, connection->request, HTTP_HUNG_UP))
         connection_abort(connection);
 }

@@ -39,6 +39,7 @@
 #include "requests/leader_info.h"
 #include "requests/leases.h"
 #include "requests/reads.h"
+#include "requests/waiters.h"
 #include "requests/watches.h"
 #include "requests/writes.h"
 #include "snapshot/defragmenter.h"
@@ -168,6 +169,7 @@ static void on_installed(void *arg)
     writes_on_snapshot(node, statemachine_applied(node->sm));
     reads_applied(node);
     watches_on_snapshot(node);
+    waiters_on_snapshot(node);
     node_wake(node);
 }
 
@@ -226,7 +228,9 @@ static void dispatch(struct node *node, struct op *op)
     switch (op->type) {
     case OP_WRITE:
     case OP_KEEPALIVE:
-        if (command_is_readonly(blob_slice(op->write.command)))
+        if (op_waits(op))
+            waiters_submit(node, op);
+        else if (command_is_readonly(blob_slice(op->write.command)))
             reads_submit(node, op);
         else
             writes_submit(node, op);
@@ -305,6 +309,10 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK;
+    /* A write must not begin to wait if it is forbidden, or if an earlier copy of the write was
+     * applied.  Only the latest state shows that. */
+    if (access == ACCESS_GRANTED && op_waits(op))
+        access = ACCESS_LATER;
     if (access == ACCESS_GRANTED)
         dispatch(node, op);
     else if (access == ACCESS_LATER)
@@ -652,6 +660,13 @@ static const struct node_task TASKS[] = {
     /* `tick` fails the requests that have timed out.  It runs after entries are applied, because
      * applying may still complete those requests. */
     { .run = tick, .deadline = tick_deadline, .runs_on_witness = true },
+    /* Writes that wait for a condition learn of changes through watches, so this task follows the
+     * two tasks that complete watches. */
+    { .start = waiters_start,
+      .run = waiters_run,
+      .deadline = waiters_deadline,
+      .fini = waiters_fini,
+      .budget_divisor = 4 },
 
     /* These tasks check the disk space and compare the members' data.  They run after the committed
      * entries have been applied, so that they see the resulting state. */
@@ -944,6 +959,7 @@ static void free_memory(struct node *node)
     free(node->survivors);
     free(node->term_history);
     free(node->timers);
+    free(node->waiters);
     free(node->watches);
     free(node->writes);
 
@@ -1011,7 +1027,7 @@ bool node_stopped(const struct node *node)
     bool awaits_handover = node->role == RAFT_LEADER && leadership_has_successor(node);
     bool is_flushed = statemachine_applied(node->sm) == statemachine_durable(node->sm) &&
                       !statemachine_urgent(node->sm);
-    return !awaits_handover && !has_requests(node) && is_flushed;
+    return !awaits_handover && !has_requests(node) && waiters_count(node) == 0 && is_flushed;
 }
 
 void node_free(struct node *node)

@@ -215,6 +215,7 @@ struct node {
     struct writes *writes;
     struct reads *reads;
     struct watches *watches;
+    struct waiters *waiters;
     struct lease_clock *lease_clock;
     struct expiry *expiry;
     struct retention *retention;

@@ -18,6 +18,7 @@
 #include "replication/log_writer.h"
 #include "requests/history_retention.h"
 #include "requests/leases.h"
+#include "requests/waiters.h"
 #include "requests/watches.h"
 #include "snapshot/defragmenter.h"
 #include "snapshot/snapshot_fetch.h"
@@ -170,6 +171,7 @@ void node_stats(struct node *node, struct node_stats *out)
     out->proposals_waiting_bytes = node->writes_bytes;
     out->pending_bytes = statemachine_unsaved_bytes(node->sm);
     out->watches = watches_count(node);
+    out->waiters = waiters_count(node);
     out->leases = statemachine_count_leases(node->sm, &out->leased_keys);
     out->history_revisions =
         statemachine_revision(node->sm) - statemachine_oldest(node->sm).revision;

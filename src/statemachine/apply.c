@@ -258,6 +258,8 @@ enum err statemachine_query(struct statemachine *sm, struct program_run *run, st
     else if (begins && command.as != 0)
         result->err = auth_store_authorize(sm, 0, &command, &result->failed_op);
     run->lease_clock_ms = max_u64(run->lease_clock_ms, statemachine_lease_clock(sm));
+    /* While this transaction was paused, writes and other pops may have changed the claim cache. */
+    run->uses_claim_cache = false;
     if (result->err == OK)
         err = program_continue(sm, run, &command, work, result);
     spend_on_steps(&command, begins, work);

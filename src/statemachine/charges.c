@@ -20,6 +20,7 @@
  * larger than the space that the members keep in reserve, because a member whose file is really
  * full could not apply any delete. */
 #include "charges.h"
+
 #include "idempotency.h"
 #include "mvcc/mvcc.h"
 #include "statemachine_private.h"
@@ -36,6 +37,7 @@
 #include <holdfast/row_charge.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
+#include <holdfast/statemachine.h>
 
 enum {
     /* The result of a request with an idempotency key is stored for retries.  To store it, the
@@ -148,7 +150,8 @@ static bool has_branch_that_only_deletes(const struct command *command)
  *     else create it". */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command)
 {
-    if (idempotency_has_result(sm, command) || has_branch_that_only_deletes(command))
+    if (statemachine_has_result(sm, command->as, command->idempotency.key) ||
+        has_branch_that_only_deletes(command))
         return 0;
     return growth_of(command).charge;
 }

@@ -244,10 +244,9 @@ static void replay(struct statemachine *sm, struct saved_result *saved_result,
     }
 }
 
-bool idempotency_has_result(const struct statemachine *sm, const struct command *command)
+bool statemachine_has_result(const struct statemachine *sm, uint64_t token, struct slice key)
 {
-    struct slice key = command->idempotency.key;
-    return key.size > 0 && find(sm->saved_results, command->as, key) != NULL;
+    return key.size > 0 && find(sm->saved_results, token, key) != NULL;
 }
 
 uint64_t idempotency_stored_bytes(const struct statemachine *sm)
@@ -322,7 +321,8 @@ static int expired_limit(const struct record *entry)
 bool idempotency_stores(enum err err)
 {
     return err != ERR_UNAUTHENTICATED && err != ERR_KEY_REUSED && err != ERR_IDEMPOTENCY_FULL &&
-           err != ERR_IMPORTING && err != ERR_NO_SPACE && err != ERR_OVERLOADED;
+           err != ERR_IMPORTING && err != ERR_NO_SPACE && err != ERR_OVERLOADED &&
+           err != ERR_NOT_READY;
 }
 
 void idempotency_applied(struct statemachine *sm, const struct record *entry,

@@ -22,7 +22,6 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
 /* Returns false if the current command has an idempotency key, and a result with `data_bytes` bytes
  * of keys and values cannot be stored because too many results with much data are stored. */
 bool idempotency_can_store(struct statemachine *sm, size_t data_bytes);
-bool idempotency_has_result(const struct statemachine *sm, const struct command *command);
 /* Returns the total size of the rows, with their keys, that hold the results stored for retries. */
 uint64_t idempotency_stored_bytes(const struct statemachine *sm);
 /* Returns true if a command that ends with `err` has its result stored for retries.  Returns false

@@ -104,6 +104,9 @@ LOCK_NAME = text(MAX["KEY_SIZE_MAX"] - len("/-0123456789abcdef"))
 ID = choice(["f" * 16], ["", "f" * 17], ["0" * 16])
 TTL = duration(MAX["LEASE_TTL_MIN_MS"], MAX["LEASE_TTL_MAX_MS"])
 WAIT = duration(MAX["WATCH_HEARTBEAT_MIN_MS"], MAX["WATCH_WAIT_MAX_MS"])
+# The longest wait would really take that long; tests/api/rest/test_waiting.py shows that it is accepted.
+SHORT_WAIT = choice([f"{MAX['WATCH_HEARTBEAT_MIN_MS']}ms"],
+                    ["", f"{MAX['WATCH_HEARTBEAT_MIN_MS'] - 1}ms", f"{MAX['WATCH_WAIT_MAX_MS'] + 1}ms"])
 ANY_DURATION = choice([f"{2**63 - 1}ms"], ["", f"{2**63}ms"], ["0s"])
 BODY_SIZE = choice([MAX["REQUEST_BODY_MAX"]], [MAX["REQUEST_BODY_MAX"] + 1], [0])
 HEADER = choice(others=["", "x" * 8000])
@@ -127,6 +130,7 @@ FIELDS = {
     "path.lease": ID, "query.lease": ID, "Operation.lease": ID,
     "timeout": choice(["60s", "60001ms"], ["", "0s"]), "max_stale": ANY_DURATION,
     "ttl": TTL, "idempotency_window": TTL, "NewToken.ttl": ANY_DURATION, "wait": WAIT, "heartbeat": WAIT,
+    "batch.wait": SHORT_WAIT, "txn.wait": SHORT_WAIT,
     "query.revision": REVISION, "min_revision": REVISION, "from_revision": REVISION, "timeline": ID,
     "query.after": choice([2**64 - 1], ["", -1, 2**64], [0, 1]),
     "at": WHEN, "compact.to": WHEN, "revert.to": WHEN,

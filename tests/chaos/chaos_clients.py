@@ -407,19 +407,31 @@ class Client(threading.Thread):
         step = {"op": "append", "prefix": prefix, "value": value}
         record = {"op": "txn", "if": [{"op": "compare", "prefix": prefix, "count_below": "4"}], "then": [step]}
         body = {"if": [{"prefix": prefix, "count": {"lt": 4}}], "then": [{"type": "append", "prefix": prefix, "value": value}]}
-        self.send_txn(record, body, lambda result: step.update(revision=result["revision"]))
+        self.send_txn(record, body, lambda result: step.update(revision=result["revision"]), self.wait())
+
+    def wait(self):
+        """A request that waits takes effect at one moment like any other, so the history does not mention the wait."""
+        return ["wait=100ms"] if self.rng.random() < 0.5 else []
+
+    def send_pop(self, step, operation):
+        def on_response(status, response):
+            if status == 200:
+                record.update(outcome="ok", succeeded=True)
+                step.update(value=response["results"][0].get("value"))
+            else:
+                self.error(record, status, response)
+        record = {"op": "txn", "then": [step]}
+        self.send(record, "POST", "/batch", self.time_limit() + self.wait(), json.dumps({"operations": [operation]}).encode(), on_response)
 
     def pop(self):
         step = {"op": "pop", "prefix": f"q.{self.shared.epoch}/"}
-        self.send_txn({"op": "txn", "then": [step]}, {"then": [{"type": "pop", "prefix": step["prefix"]}]},
-                      lambda result: step.update(value=result.get("value")))
+        self.send_pop(step, {"type": "pop", "prefix": step["prefix"]})
 
     def claim(self):
         step = {"op": "claim", "prefix": f"q.{self.shared.epoch}/"}
-        self.send_txn({"op": "txn", "then": [step]}, {"then": [{"type": "pop", "prefix": step["prefix"], "to": CLAIMS + step["prefix"], "ttl": "24h"}]},
-                      lambda result: step.update(value=result.get("value")))
+        self.send_pop(step, {"type": "pop", "prefix": step["prefix"], "to": CLAIMS + step["prefix"], "ttl": "24h"})
 
-    def send_txn(self, record, body, on_result):
+    def send_txn(self, record, body, on_result, query=()):
         def on_response(status, response):
             if status == 200:
                 record.update(outcome="ok", succeeded=response["succeeded"])
@@ -427,7 +439,7 @@ class Client(threading.Thread):
                     on_result(result)
             else:
                 self.error(record, status, response)
-        self.send(record, "POST", "/txn", self.time_limit(), json.dumps(body).encode(), on_response)
+        self.send(record, "POST", "/txn", [*self.time_limit(), *query], json.dumps(body).encode(), on_response)
 
     def txn(self):
         """Creates an absent key or deletes a present one; increments a counter if the comparison fails."""

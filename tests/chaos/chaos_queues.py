@@ -17,10 +17,14 @@ SEMAPHORE, CLAIMS = "leased/slots/", "leased/claims/" # the run waits until the 
 
 
 class Worker(LeaseHolder):
-    def txn(self, when, *then):
+    def post(self, path, body, may_wait):
+        """Some waits are longer than the client's timeout, so that a retry on another node meets its first copy."""
+        query = self.rng.choice(("", "?wait=100ms", f"?wait={400 * self.ttl}ms")) if may_wait else ""
+        return self.send("POST", path + query, body, {"Idempotency-Key": f"{self.rng.getrandbits(64):x}"})
+
+    def txn(self, when, *then, may_wait=False):
         """The first result; None if a comparison does not hold."""
-        response = self.send("POST", "/txn", {"if": when, "then": then},
-                             {"Idempotency-Key": f"{self.rng.getrandbits(64):x}"})
+        response = self.post("/txn", {"if": when, "then": then}, may_wait)
         return response["results"][0] if response["succeeded"] else None
 
     def submit(self):
@@ -30,7 +34,8 @@ class Worker(LeaseHolder):
 
     def work(self):
         """Some jobs take longer than their claim."""
-        job = self.txn([], {"type": "pop", "prefix": JOBS, "to": CLAIMS, "ttl": f"{self.ttl}s"})
+        pop = {"type": "pop", "prefix": JOBS, "to": CLAIMS, "ttl": f"{self.ttl}s"}
+        job = self.post("/batch", {"operations": [pop]}, may_wait=True)["results"][0]
         if not job["found"]:
             return
         is_late = self.rng.random() < 0.03 and not self.pool.draining
@@ -43,7 +48,7 @@ class Worker(LeaseHolder):
     def hold_slot(self):
         asked = time.monotonic()
         slot = self.txn([{"prefix": SEMAPHORE, "count": {"lt": SLOTS}}],
-                        {"type": "append", "prefix": SEMAPHORE, "value": "", "ttl": f"{self.ttl}s"})
+                        {"type": "append", "prefix": SEMAPHORE, "value": "", "ttl": f"{self.ttl}s"}, may_wait=True)
         begin = time.monotonic()
         if slot is None:
             return

@@ -39,7 +39,7 @@ static void check_op(const struct kv_op *op, uint32_t left)
     FUZZ_MUST(guards == (op->aspect != 0) && guards == (op->relation != 0));
     FUZZ_MUST(op->skip <= (guards || op->type == KV_SKIP ? left : 0));
     FUZZ_MUST(op->condition == CONDITION_REVISION || op->type == KV_REVERT || op->revision == 0);
-    FUZZ_MUST(op->lease == 0 ? !claims : puts || op->type == KV_ADD);
+    FUZZ_MUST(op->lease == 0 ? !claims || op->dry_run : puts || op->type == KV_ADD);
     FUZZ_MUST(op->type == KV_ADD || (!op->has_min && !op->has_max));
     FUZZ_MUST(op->type == KV_REVERT ? op->as_of != 0 && left == 0
                                     : op->as_of == 0 || op->deferrable);
@@ -108,6 +108,9 @@ static void fuzz_command(struct slice bytes)
             readonly = readonly && !kv_op_writes(&ops[i]);
         }
         again = command_encode_program(ops, command.n);
+        struct blob *plain = again;
+        again = command_encode_must_be_ready(blob_slice(plain), command.must_be_ready);
+        blob_unref(plain);
     } else if (command.type != COMMAND_ANNOUNCE) {
         again = encode_auth(&command);
     } else {
@@ -119,6 +122,7 @@ static void fuzz_command(struct slice bytes)
     }
     FUZZ_MUST(slice_equal(blob_slice(again), command_body(bytes)));
     FUZZ_MUST(command_is_readonly(bytes) == readonly);
+    FUZZ_MUST(command_must_be_ready(bytes) == command.must_be_ready);
     FUZZ_MUST(command_is_idempotent(bytes) == (command.idempotency.key.size > 0));
     if (idempotency_is_given(&command.idempotency)) {
         struct blob *idempotency =

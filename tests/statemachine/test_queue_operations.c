@@ -243,9 +243,50 @@ static struct blob *random_queue_command(uint64_t *seed)
     }
 }
 
+/* Continues the test of whether the queue q/ has `jobs` free jobs, as for a batch that waits.
+ * Returns true when the test has ended. */
+static bool test_for_jobs(struct machine *m, struct program_run *run, uint64_t jobs, uint64_t work,
+                          enum err *verdict)
+{
+    const struct kv_op pop = { KV_POP,           SCOPE_PREFIX,
+                               slice_text("q/"), .to = slice_text("c/"),
+                               .number = jobs,   .dry_run = true };
+    struct blob *plain = program_of(pop);
+    struct blob *command = command_encode_must_be_ready(blob_slice(plain), true);
+    struct command_result result;
+    bool done;
+    ck_assert_int_eq(statemachine_query(m->sm, run, blob_slice(command), &work, &result, &done),
+                     OK);
+    *verdict = result.err;
+    blob_unref(command);
+    blob_unref(plain);
+    return done;
+}
+
+TEST(the_test_of_a_waiting_pop_jumps_over_claimed_jobs)
+{
+    enum { CLAIMS = 5000, LITTLE_WORK = CLAIMS / 4 };
+    struct program_run *run = program_run_new();
+    struct machine m;
+    enum err verdict;
+    start(&m);
+    set_many(&m, "q/", CLAIMS);
+    set_many(&m, "c/q/", CLAIMS);
+    ck_assert(test_for_jobs(&m, run, 1, UINT32_MAX, &verdict) && verdict == ERR_NOT_READY);
+    ck_assert(test_for_jobs(&m, run, 1, LITTLE_WORK, &verdict) && verdict == ERR_NOT_READY);
+    created_by(&m, op_append("q/"));
+    ck_assert(test_for_jobs(&m, run, 1, LITTLE_WORK, &verdict) && verdict == OK);
+    ck_assert(test_for_jobs(&m, run, 2, LITTLE_WORK, &verdict) && verdict == ERR_NOT_READY);
+    program_run_free(run);
+    machine_fini(&m);
+}
+
 TEST(the_claim_cache_changes_neither_results_nor_the_counted_reads)
 {
     struct machine cached, plain;
+    struct program_run *waiting = program_run_new();
+    uint64_t awaited_jobs = 1;
+    enum err verdict;
     uint64_t seed = 1;
     char claims[16];
     start(&cached);
@@ -262,6 +303,10 @@ TEST(the_claim_cache_changes_neither_results_nor_the_counted_reads)
     for (int i = 0; i < 4000; i++) {
         struct blob *command = random_queue_command(&seed);
         claim_cache_clear(&plain.sm->mvcc.claims);
+        /* The tests of waiting pops use the cache too, and often pause while entries are applied.
+         */
+        if (test_for_jobs(&cached, waiting, awaited_jobs, 1 + (uint64_t)i * 37 % 3000, &verdict))
+            awaited_jobs = 1 + (uint64_t)i % 5;
         machine_apply(&cached, blob_ref(command));
         machine_apply(&plain, command);
         ck_assert_int_eq(cached.sm->run->read_left, plain.sm->run->read_left);
@@ -270,6 +315,7 @@ TEST(the_claim_cache_changes_neither_results_nor_the_counted_reads)
             machine_flush(&cached);
     }
     ck_assert_uint_eq(cached.sm->mvcc.claims.n, CLAIM_CACHE_QUEUES_MAX);
+    program_run_free(waiting);
     machine_fini(&cached);
     machine_fini(&plain);
 }

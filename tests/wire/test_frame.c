@@ -215,7 +215,8 @@ TEST(local_disk_errors_are_sent_as_internal_errors)
         frame.forward_reply.err = err;
         struct blob *blob = frame_encode(&frame);
         ck_assert_int_eq(decode_one(blob, &back), OK);
-        ck_assert_int_eq(back.forward_reply.err, err <= ERR_INTERNAL ? err : ERR_INTERNAL);
+        bool is_sent = err <= ERR_INTERNAL || err == ERR_NOT_READY;
+        ck_assert_int_eq(back.forward_reply.err, is_sent ? err : ERR_INTERNAL);
         blob_unref(blob);
     }
 }

@@ -1,5 +1,6 @@
 /* batch.c - the handlers of POST /batch and POST /txn.  All operations of a request become one
- * command in the Raft log, which is applied entirely or not at all. */
+ * command in the Raft log, which is applied entirely or not at all.  With ?wait=, the node keeps
+ * the command until its comparisons hold or its pops find keys (src/node/requests/waiters.h). */
 #include "batch.h"
 
 #include "../call.h"
@@ -17,6 +18,7 @@
 #include <holdfast/http.h>
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
@@ -138,9 +140,31 @@ static void batch_reply(struct call *call)
 static bool operations_fit(const struct call *call, uint32_t n, struct problem *problem)
 {
     size_t size = 0;
+    if (call->parameters.wait_ms != 0 && n > WAITING_OPS_MAX)
+        return problem_set(problem, ERR_TOO_LARGE, "split the request, or leave out ?wait=",
+                           "a request that waits may have at most %d comparisons and operations",
+                           WAITING_OPS_MAX);
     for (const struct kv_op *op = call->worker->ops; op < call->worker->ops + n; op++)
         size += op->key.size + op->to.size + op->value.size;
     return kv_request_fits(call, "the keys and values have", size, problem);
+}
+
+static bool has_pop(const struct kv_op *ops, uint32_t n)
+{
+    for (uint32_t i = 0; i < n; i++)
+        if (ops[i].type == KV_POP)
+            return true;
+    return false;
+}
+
+/* `has_condition` is true if the program has something to wait for: a comparison in a transaction,
+ * or a pop in a batch.  Any other program is applied at once, even with ?wait=. */
+static void submit_program(struct call *call, struct blob *program, bool has_condition)
+{
+    if (call->parameters.wait_ms != 0 && has_condition && program != NULL)
+        call_write_when_ready(call, program, batch_reply);
+    else
+        call_write(call, program, batch_reply);
 }
 
 void batch_post(struct call *call)
@@ -160,7 +184,7 @@ void batch_post(struct call *call)
         is_parsed = tree != NULL && batch_read(tree, ops, &n, &problem);
     }
     if (is_parsed && operations_fit(call, n, &problem))
-        call_write(call, command_encode_program(ops, n), batch_reply);
+        submit_program(call, command_encode_program(ops, n), has_pop(ops, n));
     else
         call_fail_example(call, &problem, example);
     cJSON_Delete(tree);
@@ -180,8 +204,8 @@ void txn_post(struct call *call)
         call->is_txn = true;
         call->n_if = txn.n_if;
         call->n_then = txn.n_then;
-        call_write(call, command_encode_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else),
-                   batch_reply);
+        submit_program(call, command_encode_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else),
+                       txn.n_if > 0);
     } else {
         call_fail_example(call, &problem, example);
     }

@@ -203,6 +203,15 @@ void http_request_set_client(struct http_request *request, uint64_t client)
         connection_set_client(request->connection, client);
 }
 
+void http_request_notice_hang_up(struct http_request *request)
+{
+    /* The end of an HTTP/2 stream is always reported at once. */
+    if (request->connection == NULL || request->stream != NULL)
+        return;
+    request->notices_hang_up = true;
+    connection_resume_reading(request->connection);
+}
+
 void http_request_trust(struct http_request *request)
 {
     if (request->connection == NULL)

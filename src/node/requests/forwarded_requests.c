@@ -14,9 +14,11 @@
 #include "../peers.h"
 #include "../replication/follower_pacing.h"
 #include "reads.h"
+#include "waiters.h"
 #include "writes.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/command_program.h>
 #include <holdfast/command_result.h>
 #include <holdfast/configuration.h>
 #include <holdfast/err.h>
@@ -114,10 +116,12 @@ void forwarded_on_write(struct node *node, raft_id from, const struct frame *fra
         remote->arrived_us = node_now_us(node);
     }
     node->stats.forwarded_in++;
-    if (frame->forward.term == node->term)
-        writes_submit(node, &remote->op);
-    else
+    if (frame->forward.term != node->term)
         refuse(node, &remote->op);
+    else if (node->role == RAFT_LEADER && command_must_be_ready(frame->forward.command))
+        waiters_submit_forwarded(node, from, &remote->op);
+    else
+        writes_submit(node, &remote->op);
 }
 
 static void on_change_done(struct op *op)

@@ -89,7 +89,7 @@ struct watches {
      * further.  They do not belong to any `struct topic`. */
     struct op_list behind;
     struct op_list ops; /* All pending watches, linked through op->link. */
-    uint32_t n;
+    uint32_t n; /* The number of pending watches, without those that have `is_internal` set. */
     /* A position in the history of changes to keys.  Every earlier change has already been matched
      * against the key ranges of the watches in `idle`. */
     struct kv_position dispatched;
@@ -188,7 +188,8 @@ static void done(struct node *node, struct op *op, enum err err)
     }
     op->watch.changes = *change_page_changes(op->watch.page);
     TAILQ_REMOVE(&node->watches->ops, op, link);
-    node->watches->n--;
+    if (!op->watch.is_internal)
+        node->watches->n--;
     op->watch.oldest = statemachine_oldest_changes(node->sm);
     op->watch.term = node->term;
     node_complete(node, op, err);
@@ -332,7 +333,8 @@ void watches_submit(struct node *node, struct op *op)
         skip_to(cursor, FIRST_CHANGE);
     }
     op->watch.topic = NULL;
-    all->n++;
+    if (!op->watch.is_internal)
+        all->n++;
     TAILQ_INSERT_TAIL(&all->ops, op, link);
     enum err refusal = serving_refusal(node, GATE_DATA);
     if (refusal != OK || all->n > WATCHES_MAX) {
@@ -419,6 +421,11 @@ void watches_scan_soon(struct node *node)
     struct watches *all = node->watches;
     all->scan_ms = min_u64(all->scan_ms, node_now(node) + 1 + all->n / SCANNED_PER_MS);
     node_wake(node);
+}
+
+void watches_cancel(struct node *node, struct op *op)
+{
+    expire(node, op, OK);
 }
 
 void watches_refuse_all(struct node *node, enum err err)

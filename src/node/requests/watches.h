@@ -33,6 +33,9 @@ void watches_run(struct node *node);
 void watches_scan(struct node *node, uint64_t now_ms);
 /* Makes watches_scan run its next check within milliseconds, so that cancelled watches end soon. */
 void watches_scan_soon(struct node *node);
+/* Completes the pending watch `op` during this call.  Do not call this function from the `done`
+ * callback of a watch, because the caller of that callback may be iterating over the watches. */
+void watches_cancel(struct node *node, struct op *op);
 void watches_refuse_all(struct node *node, enum err err);
 uint32_t watches_count(const struct node *node);
 uint64_t watches_deadline(const struct node *node);

@@ -155,6 +155,7 @@ static void end_range(struct program_run *run)
     list_result_clear(&run->page);
     run->in_range = false;
     run->range_keys = 0;
+    run->free_items = 0;
 }
 
 /* Moves run->next past the finished operation `op`.  If `op` is a KV_SKIP, or a guard whose
@@ -172,6 +173,21 @@ static void advance(struct program_run *run, const struct kv_op *op)
     for (uint32_t i = 0; i < op->skip; i++)
         run->outcome.results[run->next + i] = (struct kv_result){ .type = KV_SKIP };
     run->next += op->skip;
+}
+
+/* Returns true if the finished operation of `step` shows that a program with the flag
+ * `must_be_ready` is not ready (command_program.h). */
+static bool shows_not_ready(const struct step *step)
+{
+    const struct command *command = step->command;
+    const struct kv_op *op = step->op;
+    if (!command->must_be_ready || op->type != program_awaited_type(command->ops, command->n))
+        return false;
+    if (op->type == KV_GUARD)
+        return !step->result->holds;
+    bool has_found =
+        op->dry_run ? step->run->free_items >= op->number : step->result->value.size > 0;
+    return step->run->has_run_guards && !has_found;
 }
 
 static enum err run_next(struct statemachine *sm, struct program_run *run,
@@ -199,9 +215,12 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
         err = operation_revert(&step);
     else
         err = operation_run(&step);
-    if (err == OK && !run->in_range)
-        advance(run, op);
-    return err;
+    if (err != OK || run->in_range)
+        return err;
+    if (shows_not_ready(&step))
+        return ERR_NOT_READY;
+    advance(run, op);
+    return OK;
 }
 
 /* Makes the transaction's revision visible to reads while its large delete is still running.
@@ -253,7 +272,19 @@ static enum write_cost needed_cost(const struct program_run *run)
     return returns_data && run->cost == MODERATELY_EXPENSIVE ? EXPENSIVE_RESULTS : run->cost;
 }
 
-static void finish(struct program_run *run, struct command_result *result)
+/* Returns the number of the failed operation, for command_result.failed_op. */
+static uint32_t failed_op_of(const struct program_run *run, const struct command *command)
+{
+    if (run->outcome.err != ERR_NOT_READY)
+        return run->next;
+    uint32_t n_of_same_type = 0;
+    for (uint32_t i = 0; i < run->next; i++)
+        n_of_same_type += command->ops[i].type == command->ops[run->next].type;
+    return n_of_same_type;
+}
+
+static void finish(struct program_run *run, const struct command *command,
+                   struct command_result *result)
 {
     const struct command_result *outcome = &run->outcome;
     bool succeeded = outcome->err == OK;
@@ -267,7 +298,7 @@ static void finish(struct program_run *run, struct command_result *result)
     result->err = result->cost != run->cost ? ERR_OVERLOADED : outcome->err;
     result->revision = run->changes > 0 ? run->revision + 1 : run->revision;
     result->otherwise = succeeded && outcome->otherwise;
-    result->failed_op = succeeded ? 0 : run->next;
+    result->failed_op = succeeded ? 0 : failed_op_of(run, command);
     result->failed_revision = outcome->failed_revision;
     result->failed_left_ms = outcome->failed_left_ms;
     result->n = succeeded ? outcome->n : 0;
@@ -314,6 +345,6 @@ enum err program_continue(struct statemachine *sm, struct program_run *run,
         rewind_run(run);
         return program_continue(sm, run, command, work, result);
     }
-    finish(run, result);
+    finish(run, command, result);
     return OK;
 }

@@ -64,6 +64,10 @@ struct program_run {
      * pop has ended its listing in order to continue after that key. */
     struct claim_scan claim_scan;
     struct slice jump_to;
+    /* False if the current pop must examine every job, and leave the claim cache alone. */
+    bool uses_claim_cache;
+    /* For a KV_POP with `dry_run`, how many items the pop has found that are not taken. */
+    uint64_t free_items;
     /* How many key ranges the transaction has compared, listed or deleted.  The transaction fails
      * if this exceeds PROGRAM_RANGES_MAX. */
     uint64_t ranges;

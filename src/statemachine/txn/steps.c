@@ -707,6 +707,25 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
     return OK;
 }
 
+/* Counts a free job for a pop with `dry_run`.  Ends the listing once the pop has enough jobs. */
+static void count_free_job(const struct step *step, enum list_choice *choice)
+{
+    step->run->free_items++;
+    *choice = step->run->free_items >= step->op->number ? LIST_STOP : LIST_SKIP;
+    /* The scan may go on, but the claim cache assumes that all jobs behind a scan are claimed. */
+    step->run->uses_claim_cache = false;
+}
+
+/* The filter that mvcc_list calls for each job if a pop has `dry_run`, but no prefix for claims. */
+static enum err on_job_to_count(const void *arg, struct slice job, struct version *version,
+                                enum list_choice *choice)
+{
+    enum err err = on_listed_key(arg, job, version, choice);
+    if (*choice == LIST_ADD)
+        count_free_job(arg, choice);
+    return err;
+}
+
 /* The filter that mvcc_list calls for each job if a pop makes a claim.  Ends the listing at the
  * first free job, and puts that job into run->page.  It also ends the listing, and sets
  * run->jump_to, where the claim cache knows that the next jobs are claimed. */
@@ -715,9 +734,7 @@ static enum err on_claimable_job(const void *arg, struct slice job, struct versi
 {
     const struct step *step = arg;
     struct program_run *run = step->run;
-    /* The cache describes the keys that exist now.  So it serves only the transaction that is being
-     * applied from the log, and not while a trial run hides keys. */
-    bool uses_cache = run == step->sm->run && run->n_hidden == 0;
+    bool uses_cache = run->uses_claim_cache;
     uint64_t counted = 0;
     if (uses_cache)
         run->jump_to = claim_scan_jump(&run->claim_scan, job, &counted);
@@ -731,7 +748,9 @@ static enum err on_claimable_job(const void *arg, struct slice job, struct versi
     if (err == OK && *choice == LIST_ADD)
         err = check_claim(step, job, &is_free);
     *choice = is_free ? LIST_STOP : LIST_SKIP;
-    if (is_free)
+    if (is_free && step->op->dry_run)
+        count_free_job(step, choice);
+    else if (is_free)
         kv_page_add(&run->page.items, &(struct kv_item){ .key = job });
     else if (err == OK && uses_cache)
         claim_scan_pass(&step->sm->mvcc.claims, &run->claim_scan, step->op->key, step->op->to, job,
@@ -760,17 +779,34 @@ static enum err take(const struct step *step, struct slice job)
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
+/* Returns true if the pop sees the keys that the claim cache describes, which are the latest ones.
+ * A trial run may hide keys, and a transaction that bypasses the log may read an older revision. */
+static bool sees_latest_keys(const struct step *step)
+{
+    const struct statemachine *sm = step->sm;
+    if (step->run->n_hidden > 0)
+        return false;
+    return step->run == sm->run ||
+           (step->run->revision == sm->mvcc.revision && !statemachine_is_applying(sm));
+}
+
 /* Runs a KV_POP, which takes the first job from a queue.  If the pop makes a claim, it skips the
- * jobs that are claimed already. */
+ * jobs that are claimed already.  With `dry_run`, it only counts free jobs in run->free_items. */
 static enum err pop(const struct step *step)
 {
     const struct kv_op *op = step->op;
     struct program_run *run = step->run;
     bool claims = op->to.size > 0;
-    if (claims && !run->in_range)
+    if (op->dry_run && op->number == 0)
+        return OK;
+    if (!run->in_range)
+        run->uses_claim_cache = claims && sees_latest_keys(step);
+    if (!run->in_range && run->uses_claim_cache)
         run->claim_scan = claim_scan_begin(&step->sm->mvcc.claims, op->key, op->to);
+    list_filter_fn *without_claims = op->dry_run ? on_job_to_count : on_first_key;
     run->jump_to = slice_of(NULL, 0);
-    enum err err = list_filtered(step, list_query_of(op), claims ? on_claimable_job : on_first_key);
+    enum err err =
+        list_filtered(step, list_query_of(op), claims ? on_claimable_job : without_claims);
     if (err == OK && run->jump_to.size > 0) {
         list_result_set_last(&run->page, run->jump_to);
         list_result_continue(&run->page);

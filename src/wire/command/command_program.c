@@ -12,6 +12,7 @@
 #include "command_private.h"
 
 #include <holdfast/command.h>
+#include <holdfast/command_header.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
@@ -19,6 +20,9 @@
 #include <stdlib.h>
 
 enum { HEADER_SIZE = 4, OP_HEADER_SIZE = 8 };
+
+/* The second byte of an encoded program has these flags. */
+enum { FLAGS_OFFSET = 1, PROGRAM_WRITES = 1 << 0, PROGRAM_MUST_BE_READY = 1 << 1 };
 
 /* An encoded operation begins with a byte that holds its type, scope and condition.  The operation
  * also has a 16-bit options field.  That field holds the flags in FIELDS_IN_OPTIONS and, for a
@@ -88,6 +92,8 @@ static unsigned fields_allowed(const struct kv_op *op)
     case KV_APPEND:
         return keys | FIELD_VALUE | expiry;
     case KV_POP:
+        if (op->dry_run)
+            return keys | FIELD_END | FIELD_NUMBER | FIELD_DRY_RUN;
         return keys | flag_if(op->to.size > 0, FIELD_END | FIELD_VALUE | expiry);
     case KV_IMPORT:
         break;
@@ -111,8 +117,8 @@ static bool queue_op_valid(const struct kv_op *op)
         return false;
     if (op->type == KV_APPEND)
         return op->key.size <= KEY_SIZE_MAX - APPEND_SUFFIX_SIZE;
-    return op->to.size == 0 ||
-           (op->to.size <= KEY_SIZE_MAX && op->lease != 0 && !kv_op_overlaps_claims(op));
+    return op->to.size == 0 || (op->to.size <= KEY_SIZE_MAX && (op->lease != 0 || op->dry_run) &&
+                                !kv_op_overlaps_claims(op));
 }
 
 /* Returns true if `op` is a valid operation.  `fields` must be command_op_fields(op).  The command
@@ -253,7 +259,7 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n)
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);
     write_u8(&writer, COMMAND_PROGRAM);
-    write_u8(&writer, writes);
+    write_u8(&writer, writes ? PROGRAM_WRITES : 0);
     write_u16(&writer, (uint16_t)n);
     for (uint32_t i = 0; i < n; i++)
         write_op(&writer, &ops[i]);
@@ -290,7 +296,7 @@ enum err command_decode_program(struct slice body, struct kv_op *ops, struct com
 {
     struct reader reader = reader_of(body);
     read_u8(&reader);
-    uint8_t says_it_writes = read_u8(&reader);
+    uint8_t flags = read_u8(&reader);
     uint32_t n = read_u16(&reader);
     bool writes = false;
     if (ops == NULL || n > PROGRAM_OPS_MAX)
@@ -301,11 +307,41 @@ enum err command_decode_program(struct slice body, struct kv_op *ops, struct com
         writes |= kv_op_writes(&ops[i]);
     }
     *out = (struct command){ .type = COMMAND_PROGRAM, .n = n, .ops = ops };
-    return reader_ended(&reader) && says_it_writes == writes ? OK : ERR_CORRUPT;
+    out->must_be_ready = (flags & PROGRAM_MUST_BE_READY) != 0;
+    bool flags_valid = (flags & ~PROGRAM_MUST_BE_READY) == (writes ? PROGRAM_WRITES : 0);
+    return reader_ended(&reader) && flags_valid ? OK : ERR_CORRUPT;
+}
+
+/* ---- The flags of a program, which can be read without decoding its operations */
+
+static bool is_program(struct slice body)
+{
+    return body.size >= HEADER_SIZE && *(const unsigned char *)body.data == COMMAND_PROGRAM;
+}
+
+static bool has_flag(struct slice program, unsigned flag)
+{
+    return (((const unsigned char *)program.data)[FLAGS_OFFSET] & flag) != 0;
 }
 
 bool command_is_readonly_program(struct slice body)
 {
-    const unsigned char *bytes = body.data;
-    return body.size >= HEADER_SIZE && bytes[0] == COMMAND_PROGRAM && bytes[1] == 0;
+    return is_program(body) && !has_flag(body, PROGRAM_WRITES);
+}
+
+bool command_must_be_ready(struct slice command)
+{
+    struct slice body = command_body(command);
+    return is_program(body) && has_flag(body, PROGRAM_MUST_BE_READY);
+}
+
+struct blob *command_encode_must_be_ready(struct slice command, bool must_be_ready)
+{
+    struct slice body = command_body(command);
+    ASSERT(is_program(body));
+    struct blob *copy = blob_copy(command);
+    unsigned char *flags = &copy->data[command.size - body.size + FLAGS_OFFSET];
+    *flags =
+        (unsigned char)((*flags & PROGRAM_WRITES) | flag_if(must_be_ready, PROGRAM_MUST_BE_READY));
+    return copy;
 }

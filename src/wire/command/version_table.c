@@ -62,7 +62,8 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
             [KV_REVERT] = OPERATION | KEYS | FIELD_AS_OF | FIELD_REVISION | FIELD_DRY_RUN,
             [KV_APPEND] = OPERATION | FIELD_KEY | FIELD_SCOPE | FIELD_VALUE | FIELD_LEASE |
                           FIELD_TTL,
-            [KV_POP] = OPERATION | KEYS | FIELD_VALUE | FIELD_LEASE | FIELD_TTL,
+            [KV_POP] = OPERATION | KEYS | FIELD_VALUE | FIELD_LEASE | FIELD_TTL | FIELD_NUMBER |
+                       FIELD_DRY_RUN,
             [KV_TOUCH] = OPERATION | FIELD_KEY | CONDITION | FIELD_LEASE | FIELD_TTL,
         },
         .aspects = BIT(ASPECT_EXISTS) | BIT(ASPECT_VALUE) | BIT(ASPECT_REVISION) |

@@ -534,6 +534,54 @@ static void list_of_identities(struct draw *draw, struct request *request)
     request->op.auth.own = draw_flag(draw, "own");
 }
 
+/* ---- requests that wait */
+
+static void make_waiting(struct draw *draw, struct request *request, uint64_t wait_ms)
+{
+    struct blob *plain = request->op.write.command;
+    request->op.write.command = command_encode_must_be_ready(blob_slice(plain), true);
+    request->op.write.wait_until_ms = cluster_now(draw->data->timed.cluster) + wait_ms;
+    request->op.write.attempt_ms = INT32_MAX;
+    blob_unref(plain);
+}
+
+/* Each pop is compared with those before it.  The queue is empty, so the time runs out. */
+static void waiting_pops(struct draw *draw, struct request *request)
+{
+    const struct kv_op pop = { KV_POP, SCOPE_PREFIX, .key = slice_text(EMPTY_PREFIX) };
+    request_repeat(request, pop, DRAW(draw, "steps", 1, 16, WAITING_OPS_MAX));
+    make_waiting(draw, request, 100);
+}
+
+static void waiting_claims(struct draw *draw, struct request *request)
+{
+    claims(draw, request);
+    make_waiting(draw, request, 100);
+}
+
+static void waiting_comparisons(struct draw *draw, struct request *request)
+{
+    const struct kv_op guard = { KV_GUARD, .aspect = ASPECT_VERSION, .relation = RELATION_GTE };
+    request_for_each_key(draw, request, guard,
+                         (uint32_t)min_u64(draw_steps(draw, false), WAITING_OPS_MAX));
+    make_waiting(draw, request, 100);
+}
+
+/* Each waiter has a condition of its own, which every put must test again, and which never holds.
+ */
+static void start_waiters(struct draw *draw)
+{
+    uint32_t n = DRAW(draw, "waiters", 1, 64, WAITING_MAX);
+    for (uint32_t i = 0; i < n; i++) {
+        struct request *request = draw_waiting_request(draw);
+        const struct kv_op guard = { KV_GUARD, .key = dataset_key(draw->data, 0),
+                                     .aspect = ASPECT_VERSION, .relation = RELATION_EQ,
+                                     .number = UINT32_MAX + (uint64_t)i };
+        request_repeat(request, guard, 1);
+        make_waiting(draw, request, INT32_MAX);
+    }
+}
+
 const struct request_kind REQUEST_KINDS[] = {
     { "get", .build = get },
     { "get of the past", .build = get_of_the_past },
@@ -583,6 +631,13 @@ const struct request_kind REQUEST_KINDS[] = {
       .prepare = write_large_revision, .ignores_dataset = true },
     { "puts that miss many watches", .build = puts_of_the_first_key,
       .prepare = watch_many_other_ranges, .ignores_dataset = true },
+    { "waiting pops", .build = waiting_pops, .misses_keys = true },
+    { "waiting claims", .build = waiting_claims },
+    { "waiting comparisons", .build = waiting_comparisons },
+    { "puts that wake waiting requests", .build = puts_of_the_first_key, .prepare = start_waiters,
+      .ignores_dataset = true },
+    { "change of a role under waiting requests", .build = change_of_a_role,
+      .prepare = start_waiters, .needs_admin = true, .ignores_dataset = true },
     { "appends", .build = appends, .ignores_dataset = true },
     { "grant of a lease", .build = grant, .ignores_dataset = true },
     { "change of a role under watches", .build = change_of_a_role, .prepare = start_many_watches,

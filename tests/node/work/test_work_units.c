@@ -118,8 +118,8 @@ static uint64_t submit_burst(struct timed_node *timed, struct burst *burst)
 }
 
 /* The units of plain batches that are as large as the burst, which has just been submitted.
- * INFINITY unless the put waits only for a client's ordinary writes: reads, watches and expensive
- * writes have shares of their own, and an administrator is trusted. */
+ * INFINITY unless the put waits only for a client's ordinary writes: reads, watches, waiting
+ * requests and expensive writes have shares of their own, and an administrator is trusted. */
 static double plain_units_of(const struct request_kind *kind, const struct draw *draw,
                              const struct burst *burst)
 {
@@ -129,7 +129,8 @@ static double plain_units_of(const struct request_kind *kind, const struct draw 
     for (uint32_t i = 0; i < burst->n; i++) {
         const struct op *op = &burst->requests[i].op;
         if (op->type != OP_WRITE || command_is_readonly(blob_slice(op->write.command)) ||
-            op->write.cost != NOT_EXPENSIVE || draw->n_waiting > 0 || kind->needs_admin)
+            op_waits(op) || op->write.cost != NOT_EXPENSIVE || draw->n_waiting > 0 ||
+            kind->needs_admin)
             return INFINITY;
         units += UNITS_PER_ORDINARY_ENTRY + per_byte * (double)op->write.command->size;
     }

@@ -739,6 +739,20 @@ static void overdrafts(void)
     }
 }
 
+/* The attempts of requests that wait: half are transactions, and half are batches. */
+static void attempts(void)
+{
+    for (int i = 0; i < 1000; i++) {
+        struct blob *plain = any_queue_program();
+        struct blob *attempt =
+            plain != NULL ? command_encode_must_be_ready(blob_slice(plain), true) : NULL;
+        blob_unref(plain);
+        run_command(attempt != NULL ? maybe_idempotent(attempt) : NULL);
+        if (one_in(3))
+            run_command(any_command());
+    }
+}
+
 const struct scene scenes[] = {
     { "keys and leases", keys_and_leases, 2, false },
     { "window and quota", charge_limit_and_quota, 2, false },
@@ -755,5 +769,6 @@ const struct scene scenes[] = {
     { "long programs", long_programs, 2, true },
     { "times to live", times_to_live, 2, false },
     { "overdrafts", overdrafts, 2, true },
+    { "attempts", attempts, 2, false },
 };
 const int n_scenes = sizeof scenes / sizeof *scenes;

@@ -468,8 +468,29 @@ static enum err run_pop(struct run *run, const struct kv_op *op, struct kv_page 
     return OK;
 }
 
+/* Whether a pop with `dry_run` finds its number of jobs without a claim. */
+static bool has_free_jobs(const struct run *run, const struct kv_op *op)
+{
+    static char name[2 * KEY_SIZE_MAX];
+    uint64_t n = 0;
+    for (size_t i = 0; i < run->model->n_keys; i++) {
+        const struct kv_item *job = item_at(run->model, run->now, i);
+        if (job == NULL || !in_scope(op, job->key))
+            continue;
+        struct slice claim = slice_of(name, op->to.size + job->key.size);
+        slice_copy(slice_copy(name, op->to), job->key);
+        n += op->to.size == 0 ||
+             (claim.size <= KEY_SIZE_MAX && model_get(run->model, run->now, claim) == NULL);
+    }
+    return n >= op->number;
+}
+
 static enum err run_queue_op(struct run *run, const struct kv_op *op, struct kv_result *result)
 {
+    if (op->dry_run) {
+        result->holds = has_free_jobs(run, op);
+        return OK;
+    }
     struct kv_page items = { 0 };
     enum err err = op->type == KV_APPEND ? run_append(run, op, &items) : run_pop(run, op, &items);
     return_value(run, kv_page_slice(&items), result);
@@ -654,6 +675,20 @@ static enum err run_op(struct run *run, const struct kv_op *op, struct kv_result
 
 /* ---- commands */
 
+/* Returns true, and names the operation in the result, if the program must be ready and the
+ * operation `i` shows that it is not.  A program waits for its guards if it begins with one, and
+ * otherwise for its pops. */
+static bool is_not_ready(struct run *run, uint32_t i, bool has_succeeded)
+{
+    enum kv_op_type awaited = run->ops[0].type == KV_GUARD ? KV_GUARD : KV_POP;
+    if (!run->command.must_be_ready || run->ops[i].type != awaited || has_succeeded)
+        return false;
+    run->result.failed_op = 0;
+    while (i-- > 0)
+        run->result.failed_op += run->ops[i].type == awaited;
+    return true;
+}
+
 static enum err run_ops(struct run *run, uint64_t quota)
 {
     const struct model *model = run->model;
@@ -668,6 +703,8 @@ static enum err run_ops(struct run *run, uint64_t quota)
             run->result.failed_op = i;
             return err;
         }
+        if (is_not_ready(run, i, run->results[i].holds || run->results[i].value.size > 0))
+            return ERR_NOT_READY;
         if (!run->results[i].holds)
             i += run->ops[i].skip;
     }
@@ -699,6 +736,8 @@ static enum err check_guards(struct run *run)
             run->result.failed_op = i;
             return ERR_NO_INTEGER;
         }
+        if (run->ops[i].type == KV_GUARD && is_not_ready(run, i, holds))
+            return ERR_NOT_READY;
         i += holds ? 0 : run->ops[i].skip;
     }
     return OK;
@@ -916,7 +955,8 @@ struct blob *model_apply(struct model *model, const struct record *entry)
         drop_unused_leases(model);
     }
     struct blob *result = run_end(run);
-    if (saved == NULL && idempotency->key.size > 0 && run->result.err != ERR_NO_SPACE) {
+    if (saved == NULL && idempotency->key.size > 0 && run->result.err != ERR_NO_SPACE &&
+        run->result.err != ERR_NOT_READY) {
         ASSERT(model->n_saved < MODEL_SAVED_MAX);
         model->saved[model->n_saved++] =
             (struct model_saved){ blob_copy(idempotency->key), blob_ref(result),

@@ -336,6 +336,29 @@ static struct blob *random_revert(struct kv_random *random, const struct model *
     return encode(&op, 1);
 }
 
+/* Some programs are attempts of requests that wait. */
+static struct blob *encode_maybe_waiting(struct kv_random *random, const struct kv_op *ops,
+                                         uint32_t n)
+{
+    struct blob *plain = encode(ops, n);
+    bool must_be_ready = random->queues && random_one_in(random, 4);
+    struct blob *command = command_encode_must_be_ready(blob_slice(plain), must_be_ready);
+    blob_unref(plain);
+    return command;
+}
+
+/* The test of whether the pops of a waiting batch would find keys. */
+static struct kv_op random_dry_pop(struct kv_random *random)
+{
+    struct kv_op op = { KV_POP, SCOPE_PREFIX, .key = random_prefix(random), .dry_run = true };
+    op.number = random_below(random, 4);
+    if (random_one_in(random, 2))
+        op.to = random_prefix(random);
+    if (kv_op_overlaps_claims(&op))
+        op.to.size = 0;
+    return op;
+}
+
 struct blob *random_program(struct kv_random *random, const struct model *model)
 {
     struct kv_op ops[OPS_MAX + 2];
@@ -356,7 +379,7 @@ struct blob *random_program(struct kv_random *random, const struct model *model)
     if (random_one_in(random, large ? 3 : 20)) /* everything is rolled back */
         ops[n++] = (struct kv_op){ KV_GET, .key = random_key(random),
                                    .condition = CONDITION_REVISION, .revision = 1 };
-    return encode(ops, n);
+    return encode_maybe_waiting(random, ops, n);
 }
 
 struct blob *random_readonly_program(struct kv_random *random, const struct model *model)
@@ -366,8 +389,10 @@ struct blob *random_readonly_program(struct kv_random *random, const struct mode
         return random_revert(random, model, true);
     uint32_t n = (uint32_t)random_below(random, 9);
     for (uint32_t i = 0; i < n; i++)
-        ops[i] = random_op(random, model, MIX_READS, n - 1 - i);
-    return encode(ops, n);
+        ops[i] = random->queues && random_one_in(random, 3)
+                     ? random_dry_pop(random)
+                     : random_op(random, model, MIX_READS, n - 1 - i);
+    return encode_maybe_waiting(random, ops, n);
 }
 
 static struct blob *random_revocation(struct kv_random *random, const struct model *model)

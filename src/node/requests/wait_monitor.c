@@ -1,0 +1,150 @@
+/* wait_monitor.c - tests a condition, and watches for the changes that can make it hold.
+ *
+ * The monitor is a client of this node's own reads and watches.  So those modules limit the
+ * processor time, and deal with compactions, snapshots and a state that lags behind the leader's.
+ */
+#include "wait_monitor.h"
+
+#include "reads.h"
+#include "watches.h"
+
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/kv.h>
+#include <holdfast/statemachine.h>
+
+/* A test that has not ended after this time counts as if the condition held.  The attempt that
+ * follows lets the leader decide, which helps if this node lags or is busy with reads. */
+enum { TEST_TIMEOUT_MS = 5000 };
+
+static void change_state(struct wait_monitor *monitor, enum monitor_state state)
+{
+    monitor->state = state;
+    monitor->on_change(monitor);
+}
+
+/* ---- watching */
+
+static bool has_relevant_change(const struct monitor_watch *watch)
+{
+    struct kv_change change;
+    for (size_t at = 0; kv_page_next_change(&watch->op.watch.changes, &at, &change);)
+        if (change.deleted ? watch->range.on_delete : watch->range.on_put)
+            return true;
+    return false;
+}
+
+static void submit_watch(struct monitor_watch *watch)
+{
+    watch->is_pending = true;
+    watches_submit(watch->monitor->node, &watch->op);
+}
+
+static void on_watched(struct op *op)
+{
+    struct monitor_watch *watch = op->user;
+    struct wait_monitor *monitor = watch->monitor;
+    /* After ERR_COMPACTED the changes are lost, and any of them may have been relevant. */
+    bool may_hold = op->err == ERR_COMPACTED || has_relevant_change(watch);
+    watch->is_pending = false;
+    op_clear_result(op);
+    if (monitor->state != MONITOR_WATCHING)
+        return;
+    monitor->err = op->err;
+    if (may_hold)
+        change_state(monitor, MONITOR_UNKNOWN);
+    else if (op->err != OK)
+        change_state(monitor, MONITOR_FAILED);
+    else
+        submit_watch(watch);
+}
+
+static void stop_watching(struct wait_monitor *monitor)
+{
+    monitor->state = MONITOR_UNKNOWN;
+    for (int i = 0; i < WAKE_RANGES_MAX; i++) {
+        struct monitor_watch *watch = &monitor->watches[i];
+        if (watch->is_pending)
+            watches_cancel(monitor->node, &watch->op);
+        blob_unref(watch->range.bytes);
+        watch->range.bytes = NULL;
+    }
+}
+
+void wait_monitor_watch(struct wait_monitor *monitor)
+{
+    struct wake_range ranges[WAKE_RANGES_MAX];
+    uint32_t n = wait_condition_ranges(&monitor->condition, monitor->failed_op, ranges);
+    monitor->state = MONITOR_WATCHING;
+    for (uint32_t i = 0; i < n; i++) {
+        struct monitor_watch *watch = &monitor->watches[i];
+        watch->monitor = monitor;
+        watch->range = ranges[i];
+        /* A node that is cut off from the cluster sees no changes.  With `needs_leader`, the
+         * waiting clients get an error, and can ask another node. */
+        watch->cursor = (struct watch_cursor){ .lower = ranges[i].lower,
+                                               .upper = ranges[i].upper,
+                                               .next = kv_view_at(monitor->revision),
+                                               .keys_only = true,
+                                               .needs_leader = true };
+        watch->op = (struct op){ .type = OP_WATCH,
+                                 .deadline_ms = UINT64_MAX,
+                                 .credential.kind = CREDENTIAL_NODE,
+                                 .watch = { .cursor = &watch->cursor, .is_internal = true },
+                                 .done = on_watched,
+                                 .user = watch };
+        submit_watch(watch);
+    }
+}
+
+/* ---- testing */
+
+void wait_monitor_set_not_ready(struct wait_monitor *monitor, const struct command_result *result)
+{
+    monitor->state = MONITOR_NOT_READY;
+    monitor->revision = result->revision;
+    monitor->failed_op = result->failed_op;
+}
+
+void wait_monitor_forget(struct wait_monitor *monitor)
+{
+    monitor->state = MONITOR_UNKNOWN;
+}
+
+static void on_tested(struct op *op)
+{
+    struct wait_monitor *monitor = op->user;
+    if (op->err == ERR_NOT_READY)
+        wait_monitor_set_not_ready(monitor, op->write.result);
+    else
+        monitor->state = MONITOR_READY;
+    op_clear(op);
+    monitor->on_change(monitor);
+}
+
+void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint64_t client)
+{
+    struct node *node = monitor->node;
+    /* A follower may learn of a commit only with the next heartbeat.  A linearizable read makes the
+     * leader send one at once. */
+    bool lags = statemachine_revision(node->sm) < min_revision;
+    stop_watching(monitor);
+    monitor->state = MONITOR_TESTING;
+    monitor->test =
+        (struct op){ .type = OP_WRITE,
+                     .deadline_ms = node_now(node) + TEST_TIMEOUT_MS,
+                     .client = client,
+                     .credential.kind = CREDENTIAL_NODE,
+                     .read = { .consistency = lags ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE,
+                               .max_stale_ms = UINT64_MAX },
+                     .write.command = blob_ref(monitor->condition.query),
+                     .done = on_tested,
+                     .user = monitor };
+    reads_submit(node, &monitor->test);
+}
+
+void wait_monitor_fini(struct wait_monitor *monitor)
+{
+    stop_watching(monitor);
+    blob_unref(monitor->condition.query);
+}

@@ -1,0 +1,77 @@
+/* wait_monitor.h - follows one condition (wait_condition.h) in this node's state, for the writes
+ * that wait for the condition.
+ *
+ * A monitor tests its condition with a read, usually a stale one.  If the condition does not hold,
+ * the monitor watches the keys that must change first, and costs no processor time until one of
+ * them does:
+ *
+ *              wait_monitor_test          +--> READY
+ *     UNKNOWN -------------------> TESTING
+ *        ^                                +--> NOT_READY
+ *        |       a key has changed                 |  wait_monitor_watch
+ *        +-------------------------- WATCHING <----+
+ *
+ * The monitor never leaves READY, NOT_READY, UNKNOWN or FAILED by itself.  It only reports that it
+ * has reached one of these states, and its owner decides on the next step. */
+#ifndef NODE_REQUESTS_WAIT_MONITOR_H
+#define NODE_REQUESTS_WAIT_MONITOR_H
+
+#include "../node_private.h"
+#include "wait_condition.h"
+
+#include <holdfast/command_result.h>
+#include <holdfast/err.h>
+#include <holdfast/op.h>
+
+enum monitor_state {
+    MONITOR_UNKNOWN,
+    MONITOR_TESTING,
+    /* The condition held, or the test failed.  In both cases, only an attempt to apply a write
+     * gives the answer for its client. */
+    MONITOR_READY,
+    MONITOR_NOT_READY,
+    MONITOR_WATCHING,
+    /* The node cannot watch, for example because it is stopping or has long had no leader. */
+    MONITOR_FAILED,
+};
+
+struct wait_monitor {
+    /* The owner sets the following fields, and zeroes the others. */
+    struct node *node;
+    struct wait_condition condition; /* wait_monitor_fini releases the condition. */
+    /* Called when a test or a watch has changed `state`.  The callback runs inside other modules,
+     * so it must only note that the monitor needs attention. */
+    void (*on_change)(struct wait_monitor *monitor);
+
+    /* The owner may read the following fields. */
+    enum monitor_state state;
+    /* In MONITOR_NOT_READY, the revision at which the condition did not hold, and the operation of
+     * the condition that failed. */
+    uint64_t revision;
+    uint32_t failed_op;
+    enum err err; /* In MONITOR_FAILED, the error for the waiting clients. */
+
+    /* The remaining fields are private to wait_monitor.c. */
+    struct op test;
+    struct monitor_watch {
+        struct wait_monitor *monitor;
+        struct wake_range range;
+        struct watch_cursor cursor;
+        struct op op;
+        bool is_pending;
+    } watches[WAKE_RANGES_MAX];
+};
+
+/* Begins a test of the condition, once this node has applied `min_revision`.  The test shares the
+ * processor time of the large reads of `client`.  Call in any state except MONITOR_TESTING. */
+void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint64_t client);
+/* Begins to watch for a change after monitor->revision.  Call in MONITOR_NOT_READY. */
+void wait_monitor_watch(struct wait_monitor *monitor);
+/* Call in MONITOR_READY before attempts to apply writes, which may make the condition false. */
+void wait_monitor_forget(struct wait_monitor *monitor);
+/* Enters MONITOR_NOT_READY, because an attempt has ended with ERR_NOT_READY and this `result`. */
+void wait_monitor_set_not_ready(struct wait_monitor *monitor, const struct command_result *result);
+/* Ends the watches, and frees what the monitor owns.  Call in any state except MONITOR_TESTING. */
+void wait_monitor_fini(struct wait_monitor *monitor);
+
+#endif

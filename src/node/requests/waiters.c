@@ -1,0 +1,662 @@
+/* waiters.c - keeps the waiting writes in lines, and decides when each of them makes an attempt.
+ *
+ * A line makes its attempts in *rounds*.  A round begins when the line's condition holds, and ends
+ * when all its attempts have ended.  The first round has one attempt.  If the condition still holds
+ * afterwards, the next round has two attempts for each one that was served.  So one job wakes one
+ * waiter, but a barrier releases a thousand waiters with ten commits, and a busy queue gets the
+ * benefit of group commit.  A round's attempts enter the log in the order of the line.
+ *
+ * Other modules complete tests, watches and attempts while they iterate over their own lists.  So
+ * the callbacks in this file submit nothing and free no line.  They leave that to waiters_run. */
+#include "waiters.h"
+
+#include "access.h"
+#include "reads.h"
+#include "wait_condition.h"
+#include "wait_monitor.h"
+#include "watches.h"
+#include "writes.h"
+
+#include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_program.h>
+#include <holdfast/command_result.h>
+#include <holdfast/err.h>
+#include <holdfast/limits.h>
+#include <holdfast/memory_limit.h>
+#include <holdfast/slice.h>
+#include <holdfast/statemachine.h>
+#include <holdfast/statemachine_auth.h>
+
+#include <bsd/sys/tree.h>
+#include <stdlib.h>
+
+enum {
+    /* All waiters are checked for cancellation, lost permissions and stored results at this
+     * interval. The interval grows by 1 ms for every SCANNED_PER_MS waiters, which limits the share
+     * of the processor time that the checks take. */
+    SCAN_MS = 200,
+    SCANNED_PER_MS = 64,
+    /* Waiters count against the limit on watches, not against the limits on writes.  So that they
+     * cannot fill the queues of the writes when they all wake up together, at most this many
+     * attempts with this total size are in flight. */
+    ATTEMPTS_MAX = PROPOSALS_MAX / 16,
+    ATTEMPTS_BYTES_MAX = PROPOSALS_BYTES_MAX / 16,
+
+    /* The following are estimates of processor time, in the units of node->work (about 50 ns). */
+    WORK_SCAN = 16,      /* Checks one waiter, without decoding its command. */
+    WORK_STEP = 256,     /* Submits or completes one request. */
+    WORK_PER_OP = 32,    /* Decodes one operation, checks its permissions, and encodes its test. */
+    BYTES_PER_WORK = 64, /* One unit copies this many bytes of a command. */
+    COMPARED_PER_WORK = 1024, /* One unit compares this many bytes of keys. */
+};
+
+enum waiter_state {
+    WAITER_ARRIVED, /* The waiter is in the list `arrived`. */
+    WAITER_WAITING, /* The waiter is in a line, and in the tree `by_time`. */
+    /* The waiter's op is with writes.c or reads.c.  If the attempt belongs to a round, the waiter
+     * keeps its place in its line meanwhile. */
+    WAITER_ATTEMPTING,
+};
+
+struct waiter {
+    struct node *node;
+    struct op *op;
+    /* The submitter's values of op->done and op->user.  The op's own fields point to this waiter,
+     * so that the end of an attempt comes here first. */
+    void (*done)(struct op *op);
+    void *user;
+    enum waiter_state state;
+    struct line *line;
+    TAILQ_ENTRY(waiter) link; /* Links the waiter into `arrived`, or into its line. */
+    TAILQ_ENTRY(waiter) scan_link;
+    RB_ENTRY(waiter) by_time;
+    uint64_t sequence; /* Numbers the waiters in the order of their arrival. */
+    uint64_t until_ms, since_us;
+    /* For an attempt that a follower has forwarded, the term in which it arrived.  Otherwise 0. */
+    raft_term forwarded_term;
+    raft_id follower; /* The follower that has forwarded the attempt, or 0. */
+    uint64_t weight;  /* What an attempt counts against ATTEMPTS_BYTES_MAX. */
+
+    /* The token and the idempotency key in the command's header.  The key points into the command.
+     */
+    uint64_t token;
+    struct slice idempotency_key;
+    uint64_t auth_epoch; /* The value of waiters.auth_epoch when the permissions were checked. */
+    bool has_attempted;
+    /* True if an attempt was forwarded to two leaders, and only the second has answered.  The first
+     * leader may have applied that attempt. */
+    bool may_be_applied;
+};
+TAILQ_HEAD(waiter_list, waiter);
+
+struct line {
+    /* This field must come first, because on_monitor_change casts its argument to `struct line *`.
+     */
+    struct wait_monitor monitor;
+    RB_ENTRY(line) by_condition;
+    TAILQ_ENTRY(line) due_link;
+    bool is_due;
+    struct waiter_list waiters;
+    uint32_t n_forwarded; /* How many of `waiters` are attempts that followers have forwarded. */
+    uint32_t n_attempting;
+    /* How many attempts of the last round have ended their request.  0 if the line has slept since
+     * that round. */
+    uint32_t n_served;
+    /* The newest revision that an attempt has seen.  A follower gets the result of an attempt
+     * before it applies the attempt itself.  A test of an older state would count the same job
+     * again. */
+    uint64_t min_revision;
+};
+
+struct waiters {
+    struct waiter_list arrived;
+    RB_HEAD(line_tree, line) lines;
+    TAILQ_HEAD(, line) due; /* The lines that may have a step to take. */
+    RB_HEAD(waiter_tree, waiter) by_time;
+    struct waiter_list all; /* Linked through `scan_link`.  The first waiter is checked next. */
+    uint32_t n, n_forwarded;
+    uint64_t next_sequence;
+    /* The total weight of the attempts in flight, and that of the forwarded attempts in any state.
+     */
+    uint64_t attempts_weight, forwarded_weight;
+    uint64_t scan_ms;     /* The time at which the next check of all waiters begins. */
+    uint32_t n_unscanned; /* How many waiters the current check has still to visit. */
+    /* `auth_epoch` grows whenever roles or tokens may have changed.  `auth_version` is the last
+     * value of statemachine_auth_version that was seen. */
+    uint64_t auth_epoch, auth_version;
+};
+
+static int compare_lines(const struct line *a, const struct line *b)
+{
+    return wait_condition_compare(&a->monitor.condition, &b->monitor.condition);
+}
+
+static int compare_times(const struct waiter *a, const struct waiter *b)
+{
+    if (a->until_ms != b->until_ms)
+        return a->until_ms < b->until_ms ? -1 : 1;
+    return (a->sequence > b->sequence) - (a->sequence < b->sequence);
+}
+
+/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so we pass the attributes for static
+ * functions to RB_GENERATE_INTERNAL ourselves. */
+#define OWN static __attribute__((unused))
+RB_GENERATE_INTERNAL(line_tree, line, by_condition, compare_lines, OWN)
+RB_GENERATE_INTERNAL(waiter_tree, waiter, by_time, compare_times, OWN)
+
+void waiters_start(struct node *node)
+{
+    struct waiters *all = node->waiters = memory_new(sizeof *node->waiters);
+    TAILQ_INIT(&all->arrived);
+    TAILQ_INIT(&all->due);
+    TAILQ_INIT(&all->all);
+}
+
+uint32_t waiters_count(const struct node *node)
+{
+    return node->waiters->n - node->waiters->n_forwarded;
+}
+
+static bool is_forwarded(const struct waiter *waiter)
+{
+    return waiter->follower != 0;
+}
+
+static bool is_cancelled(const struct waiter *waiter)
+{
+    return atomic_load_explicit(&waiter->op->cancelled, memory_order_relaxed);
+}
+
+/* ---- joining and leaving a line */
+
+static void make_due(struct line *line)
+{
+    struct node *node = line->monitor.node;
+    if (line->is_due)
+        return;
+    line->is_due = true;
+    TAILQ_INSERT_TAIL(&node->waiters->due, line, due_link);
+    node_wake(node);
+}
+
+static void on_monitor_change(struct wait_monitor *monitor)
+{
+    make_due((struct line *)(void *)monitor);
+}
+
+/* Takes ownership of `condition`, and returns its line.  Creates the line if there is none. */
+static struct line *line_of(struct node *node, struct wait_condition condition)
+{
+    struct line *line = memory_new(sizeof *line);
+    line->monitor.node = node;
+    line->monitor.condition = condition;
+    line->monitor.on_change = on_monitor_change;
+    TAILQ_INIT(&line->waiters);
+    struct line *existing = RB_INSERT(line_tree, &node->waiters->lines, line);
+    if (existing == NULL)
+        return line;
+    wait_monitor_fini(&line->monitor);
+    free(line);
+    return existing;
+}
+
+static void line_free(struct waiters *all, struct line *line)
+{
+    RB_REMOVE(line_tree, &all->lines, line);
+    wait_monitor_fini(&line->monitor);
+    free(line);
+}
+
+/* Takes the waiter out of the list or tree that belongs to its state. */
+static void leave_state(struct waiter *waiter)
+{
+    struct waiters *all = waiter->node->waiters;
+    if (waiter->state == WAITER_ARRIVED)
+        TAILQ_REMOVE(&all->arrived, waiter, link);
+    else if (waiter->state == WAITER_WAITING)
+        RB_REMOVE(waiter_tree, &all->by_time, waiter);
+}
+
+static void set_state(struct waiter *waiter, enum waiter_state state)
+{
+    struct waiters *all = waiter->node->waiters;
+    leave_state(waiter);
+    waiter->state = state;
+    if (state == WAITER_ARRIVED)
+        TAILQ_INSERT_TAIL(&all->arrived, waiter, link);
+    else if (state == WAITER_WAITING)
+        RB_INSERT(waiter_tree, &all->by_time, waiter);
+}
+
+static void join_line(struct waiter *waiter, struct line *line)
+{
+    set_state(waiter, WAITER_WAITING);
+    waiter->line = line;
+    TAILQ_INSERT_TAIL(&line->waiters, waiter, link);
+    line->n_forwarded += is_forwarded(waiter);
+    make_due(line);
+}
+
+static void leave_line(struct waiter *waiter)
+{
+    struct line *line = waiter->line;
+    if (line == NULL)
+        return;
+    waiter->line = NULL;
+    TAILQ_REMOVE(&line->waiters, waiter, link);
+    line->n_forwarded -= is_forwarded(waiter);
+    make_due(line);
+}
+
+/* ---- ending a request */
+
+/* Returns the op to its submitter, with the result that the op has now. */
+static void finish(struct waiter *waiter, enum err err)
+{
+    struct node *node = waiter->node;
+    struct waiters *all = node->waiters;
+    struct op *op = waiter->op;
+    if (waiter->state != WAITER_ATTEMPTING)
+        op->write.waited_us = node_now_us(node) - waiter->since_us;
+    leave_state(waiter);
+    leave_line(waiter);
+    TAILQ_REMOVE(&all->all, waiter, scan_link);
+    all->n--;
+    if (is_forwarded(waiter)) {
+        all->n_forwarded--;
+        all->forwarded_weight -= waiter->weight;
+    }
+    /* The state machine checks the token before it looks for a stored result.  So like a failure
+     * without any result, ERR_UNAUTHENTICATED does not show whether an earlier attempt was applied.
+     */
+    if (waiter->may_be_applied && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
+        op->write.result = NULL;
+        op->outcome = OUTCOME_UNKNOWN;
+        err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
+    }
+    op->done = waiter->done;
+    op->user = waiter->user;
+    free(waiter);
+    node_complete(node, op, err);
+}
+
+/* Fails a waiter that has no attempt in flight. */
+static void fail(struct waiter *waiter, enum err err)
+{
+    node_spend(waiter->node, WORK_STEP);
+    op_clear_result(waiter->op);
+    waiter->op->outcome = OUTCOME_NOT_APPLIED;
+    finish(waiter, err);
+}
+
+/* ---- attempts */
+
+static uint64_t weight_of(const struct op *op)
+{
+    return max_u64(op->write.command->size, memory_budget(ATTEMPTS_BYTES_MAX) / ATTEMPTS_MAX);
+}
+
+static bool may_attempt(const struct waiters *all)
+{
+    return all->attempts_weight < memory_budget(ATTEMPTS_BYTES_MAX);
+}
+
+static void note_in_line(struct line *line, const struct op *op, bool is_lost)
+{
+    line->n_attempting--;
+    if (op->write.result != NULL)
+        line->min_revision = max_u64(line->min_revision, op->write.result->revision);
+    if (is_lost)
+        wait_monitor_set_not_ready(&line->monitor, op->write.result);
+    else
+        line->n_served++;
+    make_due(line);
+}
+
+static void on_attempt_done(struct op *op)
+{
+    struct waiter *waiter = op->user;
+    struct node *node = waiter->node;
+    bool is_lost = op->err == ERR_NOT_READY && op->write.result != NULL &&
+                   command_must_be_ready(blob_slice(op->write.command));
+    node->waiters->attempts_weight -= waiter->weight;
+    node_wake(node);
+    if (waiter->line != NULL)
+        note_in_line(waiter->line, op, is_lost);
+    if (!is_lost || is_forwarded(waiter)) {
+        finish(waiter, op->err);
+        return;
+    }
+    node->stats.wait_attempts_lost++;
+    waiter->may_be_applied = waiter->may_be_applied || op->write.resent;
+    set_state(waiter, waiter->line != NULL ? WAITER_WAITING : WAITER_ARRIVED);
+}
+
+/* Submits the waiter's command.  The waiter may be freed before this function returns. */
+static void attempt(struct waiter *waiter)
+{
+    struct node *node = waiter->node;
+    struct op *op = waiter->op;
+    if (is_cancelled(waiter)) {
+        fail(waiter, ERR_OVERLOADED);
+        return;
+    }
+    /* After a change of leader, the follower sends its attempt again.  This copy must not enter the
+     * log behind that one (see is_outdated in writes.c). */
+    if (is_forwarded(waiter) && waiter->forwarded_term != node->term) {
+        fail(waiter, ERR_NO_LEADER);
+        return;
+    }
+    node_spend(node, WORK_STEP + op->write.command->size / BYTES_PER_WORK);
+    set_state(waiter, WAITER_ATTEMPTING);
+    waiter->has_attempted = true;
+    node->waiters->attempts_weight += waiter->weight;
+    if (waiter->line != NULL)
+        waiter->line->n_attempting++;
+    op_clear_result(op);
+    op->outcome = OUTCOME_NOT_APPLIED;
+    op->write.waited_us = node_now_us(node) - waiter->since_us;
+    if (!is_forwarded(waiter))
+        op->deadline_ms = node_now(node) + op->write.attempt_ms;
+    if (!is_forwarded(waiter) && command_is_readonly(blob_slice(op->write.command)))
+        reads_submit(node, op);
+    else
+        writes_submit(node, op);
+}
+
+/* ---- the steps of a line */
+
+static void begin_round(struct node *node, struct line *line)
+{
+    uint32_t size = line->n_served > 0 ? 2 * line->n_served : 1;
+    struct waiter *waiter, *next;
+    line->n_served = 0;
+    wait_monitor_forget(&line->monitor);
+    TAILQ_FOREACH_SAFE (waiter, &line->waiters, link, next) {
+        /* Several attempts from one follower are a round of that follower's line, which has grown
+         * by the same rule.  So together they count as one attempt here. */
+        if (next == NULL || !is_forwarded(waiter) || next->follower != waiter->follower)
+            size--;
+        attempt(waiter);
+        if (size == 0 || node->work == 0 || !may_attempt(node->waiters))
+            return;
+    }
+}
+
+/* Ends the forwarded attempts in the line with ERR_NOT_READY, as if they had been applied. */
+static void refuse_forwarded(struct node *node, struct line *line)
+{
+    const struct command_result result = { .err = ERR_NOT_READY,
+                                           .revision = line->monitor.revision,
+                                           .failed_op = line->monitor.failed_op };
+    struct waiter *waiter = TAILQ_LAST(&line->waiters, waiter_list);
+    /* Forwarded attempts never stay in a line for long, so they are near its end. */
+    while (line->n_forwarded > 0) {
+        struct waiter *previous = TAILQ_PREV(waiter, waiter_list, link);
+        if (is_forwarded(waiter)) {
+            node_spend(node, WORK_STEP);
+            op_set_write_result(waiter->op, &result);
+            waiter->op->outcome = OUTCOME_NOT_APPLIED;
+            finish(waiter, ERR_NOT_READY);
+        }
+        waiter = previous;
+    }
+}
+
+static void step_line(struct node *node, struct line *line)
+{
+    struct wait_monitor *monitor = &line->monitor;
+    struct waiter *first = TAILQ_FIRST(&line->waiters);
+    if (monitor->state == MONITOR_TESTING || line->n_attempting > 0)
+        return;
+    /* A forwarded attempt shows that a follower has seen the condition hold.  The attempt needs an
+     * answer now, so it causes a test even while the line is watching. */
+    bool needs_test = monitor->state == MONITOR_UNKNOWN ||
+                      (monitor->state == MONITOR_WATCHING && line->n_forwarded > 0);
+    if (first != NULL && !needs_test && monitor->state == MONITOR_WATCHING)
+        return;
+    node_spend(node, WORK_STEP + monitor->condition.query->size / BYTES_PER_WORK);
+    if (first == NULL) {
+        line_free(node->waiters, line);
+    } else if (needs_test) {
+        wait_monitor_test(monitor, line->min_revision, first->op->client);
+    } else if (monitor->state == MONITOR_READY) {
+        begin_round(node, line);
+    } else if (monitor->state == MONITOR_NOT_READY) {
+        line->n_served = 0;
+        refuse_forwarded(node, line);
+        if (!TAILQ_EMPTY(&line->waiters))
+            wait_monitor_watch(monitor);
+    } else {
+        fail(first, monitor->err);
+    }
+}
+
+/* ---- arriving */
+
+static struct waiter *waiter_new(struct node *node, struct op *op, uint64_t until_ms)
+{
+    struct waiters *all = node->waiters;
+    struct waiter *waiter = memory_new(sizeof *waiter);
+    *waiter = (struct waiter){ .node = node,
+                               .op = op,
+                               .done = op->done,
+                               .user = op->user,
+                               .state = WAITER_ARRIVED,
+                               .sequence = all->next_sequence++,
+                               .until_ms = until_ms,
+                               .since_us = node_now_us(node),
+                               .weight = weight_of(op) };
+    op->done = on_attempt_done;
+    op->user = waiter;
+    TAILQ_INSERT_TAIL(&all->arrived, waiter, link);
+    TAILQ_INSERT_TAIL(&all->all, waiter, scan_link);
+    all->n++;
+    node_wake(node);
+    return waiter;
+}
+
+void waiters_submit(struct node *node, struct op *op)
+{
+    if (waiters_count(node) + watches_count(node) >= WATCHES_MAX)
+        node_complete(node, op, ERR_OVERLOADED);
+    else
+        waiter_new(node, op, op->write.wait_until_ms);
+}
+
+void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op)
+{
+    struct waiters *all = node->waiters;
+    /* The line only saves log entries.  An attempt that bypasses the line is still correct, and is
+     * then subject to the limits on writes. */
+    if (all->forwarded_weight >= memory_budget(ATTEMPTS_BYTES_MAX)) {
+        writes_submit(node, op);
+        return;
+    }
+    struct waiter *waiter = waiter_new(node, op, op->deadline_ms);
+    waiter->forwarded_term = node->term;
+    waiter->follower = follower;
+    all->n_forwarded++;
+    all->forwarded_weight += waiter->weight;
+}
+
+/* Decodes the waiter's command.  Returns false if the command is invalid, or too long to wait. */
+static bool decode(struct waiter *waiter, struct command *command)
+{
+    static struct kv_op ops[PROGRAM_OPS_MAX];
+    struct slice bytes = blob_slice(waiter->op->write.command);
+    bool is_valid = command_decode(bytes, ops, command) == OK;
+    uint64_t n_ops = is_valid ? command->n : 0;
+    node_spend(waiter->node, WORK_STEP + n_ops * WORK_PER_OP + bytes.size / BYTES_PER_WORK);
+    return is_valid && n_ops <= WAITING_OPS_MAX + 1;
+}
+
+static bool has_stored_result(const struct waiter *waiter)
+{
+    return statemachine_has_result(waiter->node->sm, waiter->token, waiter->idempotency_key);
+}
+
+/* Puts a waiter into its line.  If the request is invalid, is forbidden or has a stored result, it
+ * makes an attempt at once instead, which gets the client the same answer as a write that does not
+ * wait.  If that attempt is merely not ready, the waiter arrives here again, and then waits. */
+static void admit(struct node *node, struct waiter *waiter)
+{
+    struct command command;
+    if (!decode(waiter, &command)) {
+        attempt(waiter);
+        return;
+    }
+    waiter->token = command.as;
+    waiter->idempotency_key = command.idempotency.key;
+    waiter->auth_epoch = node->waiters->auth_epoch;
+    if (!waiter->has_attempted &&
+        (!statemachine_permits(node->sm, &command) || has_stored_result(waiter))) {
+        attempt(waiter);
+        return;
+    }
+    /* wait_condition_of compares each pop with all operations before the pop. */
+    struct slice bytes = blob_slice(waiter->op->write.command);
+    uint64_t work_per_pop = command.n + bytes.size / COMPARED_PER_WORK;
+    if (program_awaited_type(command.ops, command.n) == KV_POP)
+        node_spend(node, command.n * work_per_pop);
+    join_line(waiter, line_of(node, wait_condition_of(&command, bytes)));
+}
+
+/* ---- the end of the wait, and the periodic check */
+
+/* Applies the waiter's command as it is: a transaction takes its "else" branch if a comparison is
+ * false, and a pop may find nothing. */
+static void time_out(struct node *node, struct waiter *waiter)
+{
+    struct write_op *write = &waiter->op->write;
+    if (is_forwarded(waiter)) {
+        fail(waiter, ERR_OVERLOADED);
+        return;
+    }
+    struct blob *flagged = write->command;
+    write->command = command_encode_must_be_ready(blob_slice(flagged), false);
+    waiter->idempotency_key = slice_of(NULL, 0);
+    blob_unref(flagged);
+    node->stats.waits_timed_out++;
+    leave_line(waiter);
+    attempt(waiter);
+}
+
+static bool has_lost_permission(struct node *node, struct waiter *waiter)
+{
+    struct command command;
+    if (waiter->auth_epoch == node->waiters->auth_epoch)
+        return false;
+    waiter->auth_epoch = node->waiters->auth_epoch;
+    return !decode(waiter, &command) || !statemachine_permits(node->sm, &command);
+}
+
+static void check_waiter(struct node *node, struct waiter *waiter)
+{
+    struct op *op = waiter->op;
+    if (waiter->state != WAITER_WAITING || is_forwarded(waiter))
+        return;
+    /* The root token is not stored in the replicated state, so it can become invalid without a
+     * change of statemachine_auth_version. */
+    enum err err = op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
+    if (err != OK || is_cancelled(waiter)) {
+        fail(waiter, err != OK ? err : ERR_OVERLOADED);
+    } else if (may_attempt(node->waiters) &&
+               (has_stored_result(waiter) || has_lost_permission(node, waiter))) {
+        /* A result appears during the wait if the client has sent its request to two nodes, and the
+         * other node has applied it. */
+        leave_line(waiter);
+        attempt(waiter);
+    }
+}
+
+static void scan(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    if (all->n_unscanned == 0 && node->now_ms >= all->scan_ms) {
+        all->n_unscanned = all->n;
+        all->scan_ms = node->now_ms + SCAN_MS + all->n / SCANNED_PER_MS;
+    }
+    for (; all->n_unscanned > 0 && node_spend(node, WORK_SCAN); all->n_unscanned--) {
+        struct waiter *waiter = TAILQ_FIRST(&all->all);
+        if (waiter == NULL)
+            continue;
+        TAILQ_REMOVE(&all->all, waiter, scan_link);
+        TAILQ_INSERT_TAIL(&all->all, waiter, scan_link);
+        check_waiter(node, waiter);
+    }
+}
+
+/* ---- the task */
+
+static struct waiter *first_timed_out(struct node *node)
+{
+    struct waiter *waiter = RB_MIN(waiter_tree, &node->waiters->by_time);
+    return waiter != NULL && waiter->until_ms <= node->now_ms ? waiter : NULL;
+}
+
+/* Takes one step of each kind, so that no kind of work can starve the others.  Returns false if
+ * there was nothing to do. */
+static bool take_steps(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    struct waiter *arrived = TAILQ_FIRST(&all->arrived);
+    if (arrived != NULL)
+        admit(node, arrived);
+    struct waiter *timed_out = first_timed_out(node);
+    if (timed_out != NULL)
+        time_out(node, timed_out);
+    struct line *line = TAILQ_FIRST(&all->due);
+    if (line != NULL) {
+        TAILQ_REMOVE(&all->due, line, due_link);
+        line->is_due = false;
+        step_line(node, line);
+    }
+    return arrived != NULL || timed_out != NULL || line != NULL;
+}
+
+void waiters_run(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    if (all->n == 0 && TAILQ_EMPTY(&all->due))
+        return;
+    if (all->auth_version != statemachine_auth_version(node->sm)) {
+        all->auth_version = statemachine_auth_version(node->sm);
+        all->auth_epoch++;
+    }
+    /* The periodic check gets at most half of the processor time, so that it never stops the lines.
+     */
+    uint64_t half = node->work / 2;
+    node->work -= half;
+    scan(node);
+    node->work += half;
+    while (may_attempt(all) && node_spend(node, 1) && take_steps(node))
+        continue;
+}
+
+void waiters_on_snapshot(struct node *node)
+{
+    node->waiters->auth_epoch++;
+}
+
+uint64_t waiters_deadline(const struct node *node)
+{
+    struct waiters *all = node->waiters;
+    if (all->n == 0)
+        return UINT64_MAX;
+    /* If too many attempts are in flight, the end of one of them wakes the node. */
+    const struct waiter *first = may_attempt(all) ? RB_MIN(waiter_tree, &all->by_time) : NULL;
+    return min_u64(all->scan_ms, first != NULL ? first->until_ms : UINT64_MAX);
+}
+
+void waiters_fini(struct node *node)
+{
+    struct waiters *all = node->waiters;
+    while (!TAILQ_EMPTY(&all->all))
+        fail(TAILQ_FIRST(&all->all), ERR_SHUTTING_DOWN);
+    while (!RB_EMPTY(&all->lines))
+        line_free(all, RB_ROOT(&all->lines));
+}

@@ -1,0 +1,43 @@
+/* waiters.h - serves the batches and transactions that wait until they are ready (?wait=).
+ *
+ * A *waiter* is such a request.  The waiters with the same condition (wait_condition.h) form a
+ * *line*, in the order of their arrival.  The node tests the line's condition against its own
+ * state, which needs no log entry.  When the condition holds, the first waiter makes an *attempt*:
+ * its command is submitted like any write, but has no effect unless the command is still ready when
+ * it is applied.
+ *
+ * Example: A, B and C wait to pop from an empty queue.  A client appends one job.  The test
+ * succeeds, and A's attempt takes the job.  The next test fails, so B and C sleep on, and have cost
+ * nothing.
+ *
+ * docs/internals/REQUESTS.md has the rules, under "Requests that wait". */
+#ifndef NODE_REQUESTS_WAITERS_H
+#define NODE_REQUESTS_WAITERS_H
+
+#include "../node_private.h"
+
+#include <holdfast/op.h>
+#include <holdfast/raft.h>
+
+void waiters_start(struct node *node);
+/* Fails all waiters.  The node's pending reads, writes and watches must have ended before. */
+void waiters_fini(struct node *node);
+/* Takes a write for which op_waits is true.  This node must have applied everything that was
+ * committed when the write arrived.  The write fails with ERR_OVERLOADED if the waiters and the
+ * watches together have reached WATCHES_MAX. */
+void waiters_submit(struct node *node, struct op *op);
+/* On the leader, takes the attempt of a follower's waiter.  The attempt joins the leader's line,
+ * but does not wait for a change: it ends with ERR_NOT_READY as soon as the condition does not
+ * hold.  So if waiters on all nodes try to take one job, only one attempt enters the log. */
+void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op);
+/* Tests conditions, begins attempts and ends waits, as far as the processor time in node->work
+ * allows. */
+void waiters_run(struct node *node);
+/* Call when a snapshot has replaced the state.  The snapshot may have other roles and tokens, so
+ * the permissions of all waiters are checked again. */
+void waiters_on_snapshot(struct node *node);
+/* Returns the number of waiters of this node's own clients. */
+uint32_t waiters_count(const struct node *node);
+uint64_t waiters_deadline(const struct node *node);
+
+#endif
