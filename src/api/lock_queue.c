@@ -17,6 +17,7 @@
 #include <holdfast/lock_key.h>
 #include <holdfast/statemachine_reads.h>
 
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -42,6 +43,8 @@ static void clear_waiter(void *ctx)
 {
     struct lock_waiter *waiter = ctx;
     blob_unref(waiter->predecessor);
+    free(waiter->ahead);
+    blob_unref(waiter->prefix_end);
     kv_page_clear(&waiter->items);
 }
 
@@ -50,6 +53,7 @@ void *lock_queue_new_waiter(struct call *call, size_t size, struct slice name)
     size_t key_buffer_size = name.size + LOCK_KEY_SUFFIX_MAX + 1;
     struct lock_waiter *waiter = memory_new(size + key_buffer_size);
     call->ctx = waiter;
+    waiter->limit = 1;
     char *key = (char *)waiter + size;
     slice_copy(key, name);
     waiter->suffix = strcpy(key + name.size, "/");
@@ -146,11 +150,36 @@ static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relat
                            .number = number };
 }
 
+/* Like encode_if_waiting, for a `limit` above 1.  The waiter is certainly still waiting if all keys
+ * in waiter->ahead still exist. */
+static struct blob *encode_if_all_ahead(const struct lock_waiter *waiter, struct kv_op op)
+{
+    size_t key_size_max = waiter->name.size + LOCK_KEY_SUFFIX_MAX + 1;
+    char *keys = memory_new_array(waiter->limit, key_size_max);
+    struct kv_op *ops = memory_new_array(2 * waiter->limit + 1, sizeof *ops);
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < waiter->limit; i++) {
+        const struct key_ahead *ahead = &waiter->ahead[i];
+        char *text = keys + i * key_size_max;
+        size_t suffix_size = lock_key_suffix(ahead->named_lease, slice_copy(text, waiter->name));
+        struct slice key = slice_of(text, waiter->name.size + suffix_size);
+        ops[n++] = guard(key, ASPECT_CREATE_REVISION, RELATION_EQ, ahead->position);
+        ops[n++] = guard(key, ASPECT_LEASE, RELATION_EQ, ahead->bound_lease);
+    }
+    ops[n] = op;
+    struct blob *command = command_encode_txn(ops, n, 1, 0);
+    free(ops);
+    free(keys);
+    return command;
+}
+
 /* Encodes a transaction that applies `op` only if the waiter is certainly still waiting, and so
  * cannot hold the lock.  That is certain if the key just ahead of the waiter in the queue (its
  * predecessor) still exists, with the same create revision and lease. */
 static struct blob *encode_if_waiting(const struct lock_waiter *waiter, struct kv_op op)
 {
+    if (waiter->limit > 1)
+        return encode_if_all_ahead(waiter, op);
     struct slice key = slice_of(waiter->predecessor->data, waiter->predecessor->size - 1);
     const struct kv_op ops[] = {
         guard(key, ASPECT_CREATE_REVISION, RELATION_EQ, waiter->predecessor_position),
@@ -183,6 +212,12 @@ void lock_queue_clean_up(struct call *call, struct blob *command)
     call_submit_op(cleanup, call_end);
 }
 
+/* Returns true if the waiter knows enough keys ahead of its own for encode_if_waiting. */
+static bool knows_keys_ahead(const struct lock_waiter *waiter)
+{
+    return waiter->limit > 1 ? waiter->n_ahead >= waiter->limit : waiter->predecessor != NULL;
+}
+
 void lock_queue_abandon(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -206,11 +241,31 @@ void lock_queue_abandon(struct call *call)
      * That test does not work if `polls` is set.  The predecessor's key is then no longer bound to
      * its lease, and may still exist after its owner has lost the lock.  In that case, leave the
      * waiter's key until the waiter's lease expires. */
-    else if (waiter->predecessor != NULL && !waiter->polls)
+    else if (knows_keys_ahead(waiter) && !waiter->polls)
         lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
 }
 
 /* ---- Waiting for the predecessor */
+
+/* Returns true if the changes that the waiter's watch has returned may have brought its turn. */
+static bool may_be_next(struct lock_waiter *waiter, const struct kv_page *changes)
+{
+    struct kv_change change;
+    if (waiter->limit == 1)
+        return changes->size > 0;
+    for (size_t at = 0; kv_page_next_change(changes, &at, &change);) {
+        /* A put to an existing key may have detached that key from its lease. */
+        if (!change.deleted && change.item.version > 1)
+            return true;
+        waiter->n_deleted += change.deleted;
+    }
+    return waiter->n_ahead < waiter->limit + waiter->n_deleted;
+}
+
+static uint64_t time_to_renewal_ms(const struct lock_waiter *waiter, uint64_t now_ms)
+{
+    return excess(waiter->renewed_ms + waiter->ttl_ms / RENEWALS_PER_TTL, now_ms);
+}
 
 static void on_watched(struct call *call)
 {
@@ -218,9 +273,15 @@ static void on_watched(struct call *call)
     /* Reset the request's start time, so that waiting for the lock does not get it logged as a slow
      * request. */
     call->started_us = call_now_us(call);
-    if (call->op.watch.changes.size > 0 || call->op.err == ERR_COMPACTED || waiter->polls)
+    if (may_be_next(waiter, &call->op.watch.changes) || call->op.err == ERR_COMPACTED ||
+        waiter->polls)
         waiter->needs_scan = true;
+    /* Each change of a semaphore's queue wakes all its waiters, which must not all renew then. */
+    bool is_idle_change = call->op.watch.changes.size > 0 && !waiter->needs_scan;
     if (waiter->ttl_ms == 0) {
+        continue_waiting(call);
+    } else if (is_idle_change && time_to_renewal_ms(waiter, call_now_ms(call)) > 0) {
+        call->parameters.timeout_ms = waiter->timeout_ms;
         continue_waiting(call);
     } else if (!is_interrupted(call)) {
         /* Give the lease renewal a long timeout, so that it can survive an election.  The timeout
@@ -228,6 +289,7 @@ static void on_watched(struct call *call)
         uint64_t now_ms = call_now_ms(call);
         uint64_t left_ms = excess(waiter->deadline_ms, now_ms);
         call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, left_ms + waiter->timeout_ms);
+        waiter->renewed_ms = now_ms;
         call_keepalive(call, waiter->lease, continue_waiting);
     }
 }
@@ -251,30 +313,60 @@ static void continue_waiting(struct call *call)
     } else {
         uint64_t pause_ms =
             MIN(waiter->ttl_ms / RENEWALS_PER_TTL, waiter->polls ? UNBOUND_POLL_MS : UINT32_MAX);
+        if (waiter->limit > 1)
+            pause_ms = MIN(pause_ms, time_to_renewal_ms(waiter, now_ms));
         if (waiter->ttl_ms != 0)
             call->parameters.timeout_ms = (uint32_t)MIN(pause_ms, waiter->deadline_ms - now_ms);
         call_watch(call, &waiter->watch, on_watched);
     }
 }
 
+static bool is_detached(const struct lock_waiter *waiter, const struct kv_item *item)
+{
+    return !waiter->counts_all_keys && item->lease != lock_key_lease(item->key);
+}
+
+static void set_predecessor(struct lock_waiter *waiter, const struct kv_item *item)
+{
+    blob_unref(waiter->predecessor);
+    waiter->predecessor = blob_new(item->key.size + 1);
+    memcpy(waiter->predecessor->data, item->key.data, item->key.size);
+    waiter->predecessor->data[item->key.size] = '\0';
+    waiter->predecessor_position = item->create_revision;
+    waiter->predecessor_lease = item->lease;
+    waiter->polls = is_detached(waiter, item);
+    waiter->watch.lower = slice_of(waiter->predecessor->data, item->key.size);
+    waiter->watch.upper = blob_slice(waiter->predecessor);
+}
+
+/* Like set_predecessor, for a `limit` above 1.  Called for each key ahead of the waiter's. */
+static void add_key_ahead(struct lock_waiter *waiter, const struct kv_item *item)
+{
+    if (waiter->ahead == NULL) {
+        waiter->ahead = memory_new_array(waiter->limit, sizeof *waiter->ahead);
+        waiter->prefix_end = blob_copy(waiter->prefix);
+        waiter->prefix_end->data[waiter->name.size] = '/' + 1;
+    }
+    if (waiter->n_ahead < waiter->limit)
+        waiter->ahead[waiter->n_ahead] =
+            (struct key_ahead){ item->create_revision, lock_key_lease(item->key), item->lease };
+    waiter->polls = (waiter->n_ahead > 0 && waiter->polls) || is_detached(waiter, item);
+    waiter->watch.lower = waiter->prefix;
+    waiter->watch.upper = blob_slice(waiter->prefix_end);
+}
+
 static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
 {
     uint64_t position = item->create_revision;
-    if (position == waiter->position && slice_equal(item->key, waiter->key)) {
+    if (position == waiter->position && slice_equal(item->key, waiter->key))
         waiter->found_own = item->lease == waiter->lease || !waiter->counts_all_keys;
-    } else if (position < waiter->position &&
-               (!waiter->found_predecessor || position > waiter->predecessor_position)) {
-        blob_unref(waiter->predecessor);
-        waiter->predecessor = blob_new(item->key.size + 1);
-        memcpy(waiter->predecessor->data, item->key.data, item->key.size);
-        waiter->predecessor->data[item->key.size] = '\0';
-        waiter->found_predecessor = true;
-        waiter->predecessor_position = position;
-        waiter->predecessor_lease = item->lease;
-        waiter->polls = !waiter->counts_all_keys && item->lease != lock_key_lease(item->key);
-        waiter->watch.lower = slice_of(waiter->predecessor->data, item->key.size);
-        waiter->watch.upper = blob_slice(waiter->predecessor);
-    }
+    if (position >= waiter->position)
+        return;
+    if (waiter->limit > 1)
+        add_key_ahead(waiter, item);
+    else if (waiter->n_ahead == 0 || position > waiter->predecessor_position)
+        set_predecessor(waiter, item);
+    waiter->n_ahead++;
 }
 
 static void on_scanned(struct call *call)
@@ -284,7 +376,7 @@ static void on_scanned(struct call *call)
         return;
     if (call->op.err == ERR_COMPACTED) {
         find_predecessor(call);
-    } else if (!waiter->found_own || !waiter->found_predecessor) {
+    } else if (!waiter->found_own || waiter->n_ahead < waiter->limit) {
         waiter->done(call, waiter->found_own ? LOCK_ACQUIRED : LOCK_REMOVED);
     } else {
         waiter->watch.next = kv_view_at(call->op.read.seen_revision);
@@ -295,7 +387,8 @@ static void on_scanned(struct call *call)
 static void find_predecessor(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    waiter->found_own = waiter->found_predecessor = waiter->needs_scan = false;
+    waiter->found_own = waiter->needs_scan = false;
+    waiter->n_ahead = waiter->n_deleted = 0;
     waiter->watch = (struct watch_cursor){ .keys_only = true };
     lock_queue_scan(call, examine_key, on_scanned);
 }
@@ -328,6 +421,7 @@ void lock_queue_enter(struct call *call, struct slice value)
     struct lock_waiter *waiter = call->ctx;
     struct slice key = lock_queue_key(waiter, waiter->lease);
     waiter->key = key;
+    waiter->renewed_ms = call_now_ms(call);
     struct kv_op ops[] = { guard(key, ASPECT_EXISTS, RELATION_EQ, 1),
                            guard(key, ASPECT_LEASE, RELATION_EQ, waiter->lease),
                            { KV_SET, .key = key, .lease = waiter->lease, .value = value } };

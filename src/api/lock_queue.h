@@ -13,6 +13,10 @@
  * If `a` gives up or its lease expires, `b` wakes up, reads the queue again, and watches jobs/c.
  * When jobs/c is deleted, `b` holds the lock.
  *
+ * With a `limit` of N, the lock is a semaphore: the N oldest keys hold it.  The deletion of any key
+ * ahead can then admit a waiter, so the waiter watches the whole queue.  But it reads the queue
+ * again only when it has seen enough deletions for its turn to have come.
+ *
  * There may be unrelated keys under jobs/, such as data or the candidates for a lock named jobs/x.
  * Waiters that use etcd's API wait for those keys too, while REST waiters ignore them.  Both kinds
  * of waiter wait for every earlier candidate for `jobs`, so the lock works across the two APIs.
@@ -53,6 +57,11 @@ struct lock_waiter {
      * clients expect.  If false, a key counts only if a client wrote it in order to request this
      * lock. */
     bool counts_all_keys;
+    /* The waiter holds the lock once fewer than this many keys are ahead of its own.  The default
+     * is
+     * 1.  A higher limit, up to LOCK_HOLDERS_MAX, needs `ttl_ms`, and excludes `counts_all_keys`.
+     */
+    uint32_t limit;
     uint64_t lease;
     /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
      * client renews the lease itself. */
@@ -83,8 +92,21 @@ struct lock_waiter {
     void (*visit)(struct lock_waiter *waiter, const struct kv_item *item);
     void (*scanned)(struct call *call);
     /* `found_own` is true if the latest listing of the lock's queue contained the waiter's own key.
-     * `found_predecessor` is true if it contained a key ahead of the waiter's. */
-    bool found_own, found_predecessor;
+     * `n_ahead` is the number of keys that it contained ahead of the waiter's. */
+    bool found_own;
+    uint64_t n_ahead;
+    /* With a `limit` above 1, this array has the first `limit` of the `n_ahead` keys.  While those
+     * keys exist, the waiter cannot hold the lock. */
+    struct key_ahead {
+        uint64_t position;
+        uint64_t named_lease,
+            bound_lease; /* The lease in the key's name, and the key's real lease. */
+    } *ahead;
+    struct blob
+        *prefix_end; /* With a `limit` above 1, the first key after all keys of the queue. */
+    /* With a `limit` above 1, how many keys of the queue were deleted since the latest listing. */
+    uint64_t n_deleted;
+    uint64_t renewed_ms; /* When the waiter entered the queue, or last began to renew its lease. */
     /* True if the key just ahead of the waiter's in the lock's queue may have changed since the
      * queue was last listed. */
     bool needs_scan;
@@ -111,7 +133,8 @@ struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease);
 void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, const struct kv_item *),
                      void (*finish)(struct call *));
 /* Joins the lock's queue by writing the waiter's key with `value`, and waits until that key is
- * first in the queue.  Calls the waiter's `done` exactly once, however the wait ends. */
+ * among the first `limit` in the queue.  Calls the waiter's `done` exactly once, however the wait
+ * ends. */
 void lock_queue_enter(struct call *call, struct slice value);
 /* Removes the key that belongs to `lease` from the lock's queue, and then calls `finish`.  If that
  * key did not exist, the flag `otherwise` is set in the write's result. */

@@ -137,6 +137,7 @@ FIELDS = {
     "if_unchanged_since": choice([1, 2**53 - 1], ["", -1, 0, 2**53]),
     "query.if_revision": REVISION, "if_match": choice(["*", str(2**64 - 1)], ["", str(2**64)]),
     "query.limit": choice([1, MAX["PAGE_KEYS_MAX"]], ["", 0, MAX["PAGE_KEYS_MAX"] + 1]),
+    "acquireLock.limit": choice([1, MAX["LOCK_HOLDERS_MAX"]], ["", 0, MAX["LOCK_HOLDERS_MAX"] + 1]),
     "Operation.limit": choice([1, MAX["PAGE_KEYS_MAX"]], ["", 0, MAX["PAGE_KEYS_MAX"] + 1]),
     "by": INTEGER, "min": INTEGER, "max": INTEGER, "IntegerRelation.*": INTEGER, "Comparison.number": INTEGER,
     "Operation.to": KEY,

@@ -9,6 +9,8 @@
  * retried request share one lease, and one place in the queue.  Several attempts may run at once.
  * An attempt therefore never ends the lease while the key is still attached to it.
  *
+ * With ?limit=N, the N oldest keys hold the lock, which makes it a semaphore.
+ *
  * To leave the queue, a client sends the same request again without ?wait=. */
 #include "locks.h"
 
@@ -135,6 +137,7 @@ static void refuse(struct call *call)
     /* This client no longer waits in the lock's queue.  So if one of the following reads is denied,
      * there is no queue entry to clean up. */
     call->on_denied = NULL;
+    ((struct lock_request *)call->ctx)->n_oldest = 0;
     lock_queue_scan(call, keep_oldest, read_holder);
 }
 
@@ -263,7 +266,7 @@ static void grant_lease(struct call *call)
 static void grant_lease_if_free(struct call *call)
 {
     const struct lock_request *lock = call->ctx;
-    if (lock->n_oldest > 0)
+    if (lock->n_oldest >= lock->waiter.limit)
         read_holder(call);
     else if (!call_op_failed(call))
         grant_lease(call);
@@ -295,7 +298,14 @@ void lock_take(struct call *call)
     struct slice value = slice_of("", 0), body = http_request_body(call->http);
     struct problem problem;
     struct cJSON *tree = NULL;
-    struct lock_request *lock = lock_request_new(call, 1);
+    uint32_t limit = parameters->given & PARAM_LIMIT ? parameters->limit : 1;
+    if (limit > LOCK_HOLDERS_MAX) {
+        call_reject(call, ERR_BAD_REQUEST, "for more holders, use POST /txn?wait= with a count",
+                    "parameter \"limit\" of a lock must be a number from 1 to %d",
+                    LOCK_HOLDERS_MAX);
+        return;
+    }
+    struct lock_request *lock = lock_request_new(call, limit);
     if (lock == NULL)
         return;
     if ((body.size > 0 && !json_read_value(body, &tree, &value, &problem)) ||
@@ -305,6 +315,7 @@ void lock_take(struct call *call)
         call->ctx_data = memory_new(value.size + 1);
         slice_copy(call->ctx_data, value);
         lock->value = slice_of(call->ctx_data, value.size);
+        lock->waiter.limit = limit;
         lock->waiter.ttl_ms = parameters->ttl_ms != 0 ? parameters->ttl_ms : LOCK_TTL_MS;
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
         lock->waiter.timeout_ms = parameters->timeout_ms;
