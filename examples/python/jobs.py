@@ -50,23 +50,14 @@ def run(db: holdfast.Client, name: str, job: holdfast.Result) -> None:
     print("finished" if recorded else "lost", number, flush=True)
 
 
-def frees_a_job(change: holdfast.Change) -> bool:
-    """A new job, or an expired claim. Other changes are not worth a pop, which is a write."""
-    return change.events[0].key.startswith(WAITING) or change.events[0].type == "delete"
-
-
 def work(db: holdfast.Client, name: str, ttl: str = "10") -> None:
     while True:
         try:
             with db.lease(float(ttl)) as lease:
                 while lease.held:
-                    popped = db.batch([op.pop(WAITING, to=CLAIMS, value=name, lease=lease.id)])
-                    if popped.results[0].claim:
-                        run(db, name, popped.results[0])
-                        continue
-                    with db.watch("jobs/", from_revision=popped.revision + 1) as watch:
-                        next(filter(frees_a_job, watch))
-        except (holdfast.LeaseLost, holdfast.Unavailable, holdfast.Compacted) as error:
+                    if job := db.pop(WAITING, to=CLAIMS, value=name, lease=lease.id, wait=60):
+                        run(db, name, job)
+        except (holdfast.LeaseLost, holdfast.Unavailable) as error:
             print(f"starting again: {error}", file=sys.stderr)
 
 

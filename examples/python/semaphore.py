@@ -14,10 +14,11 @@ def hold(db: holdfast.Client, name: str, limit: str, seconds: str, ttl: str = "1
     slots = f"semaphores/{quote(name, safe='')}/"
     with db.lease(float(ttl)) as lease:
         has_free_slot = op.compare(slots, count={"lt": int(limit)})
-        while not (attempt := db.txn([has_free_slot], [op.append(slots, "", lease=lease.id)])):
+        take_slot = op.append(slots, "", lease=lease.id)
+        attempt = db.txn([has_free_slot], [take_slot])
+        while not attempt:
             print("waiting", flush=True)
-            with db.watch(slots, from_revision=attempt.revision + 1) as watch:
-                watch.next()
+            attempt = db.txn([has_free_slot], [take_slot], wait=60)
         print("holding", attempt.results[0].key, flush=True)
         lease.wait_lost(float(seconds))
 

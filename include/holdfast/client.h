@@ -262,12 +262,18 @@ struct holdfast_call {
     /* Makes a get or a list read the data as it was in the past.  The text is a revision ("4711"),
      * a time ("2026-12-25T09:30:00Z"), an age ("15m") or "now".  NULL means now. */
     const char *at;
+    /* If not 0, a transaction waits until its comparisons hold, and a batch until each of its pops
+     * finds a key.  After this time, at most HOLDFAST_CALL_WAIT_MAX_MS, the request is applied as
+     * it is.  The call may take `wait_ms` plus its timeout.  If a node fails, the call continues on
+     * another node for the rest of the time. */
+    uint64_t wait_ms;
 };
+#define HOLDFAST_CALL_WAIT_MAX_MS 600000
 #define HOLDFAST_TTL_KEEP UINT64_MAX
 #define HOLDFAST_CALL_INIT                                                                         \
     {                                                                                              \
         sizeof(struct holdfast_call), 0, HOLDFAST_LINEARIZABLE, 0, 0, false, 0, NULL, 0, NULL,     \
-            NULL, NULL                                                                             \
+            NULL, NULL, 0                                                                          \
     }
 
 /* ---- what a call returns */
@@ -757,9 +763,12 @@ struct holdfast_lease_options {
     /* holdfast_lock calls this function, on the caller's thread, whenever all nodes have failed and
      * it is about to try them again.  `why` is the error message.  The function may be NULL. */
     void (*retrying)(void *arg, const char *why);
+    /* How many clients may hold the lock together, up to 256.  0 means 1.  Clients get the lock in
+     * the order of their requests.  All clients of one lock must use the same limit. */
+    uint64_t limit;
 };
 #define HOLDFAST_LEASE_OPTIONS_INIT                                                                \
-    { sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL, NULL, NULL }
+    { sizeof(struct holdfast_lease_options), 0, 0, { NULL, 0 }, NULL, NULL, NULL, NULL, 0 }
 #define HOLDFAST_WAIT_FOREVER UINT64_MAX
 
 /* Gets a new lease from the cluster, and renews it in the background until holdfast_lease_close.

@@ -49,7 +49,9 @@ struct client_flags {
     bool exact, initial, previous;
     uint64_t from_revision; /* The revision at which a watch begins.  0 means the next revision. */
     char *prefix, *start, *end, *delimiter, *match;
-    uint64_t limit; /* The most keys or changes to print.  0 means all. */
+    /* The most keys or changes to print, where 0 means all.  For `lock`, the most holders, where 0
+     * means one. */
+    uint64_t limit;
     /* The revision, time or age that `revert` or `compact` goes back to, or NULL. */
     const char *to;
     bool dry_run, yes;
@@ -102,6 +104,7 @@ enum client_flag {
     FLAG_HISTORY = 1 << 21,
     FLAG_REVERT = 1 << 22,
     FLAG_ALL = 1 << 23,
+    FLAG_WAIT = 1 << 24,
     FLAG_START = 1 << 25,
     FLAG_EXPORT = 1 << 26,
     FLAG_IMPORT = 1 << 27,

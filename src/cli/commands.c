@@ -36,10 +36,10 @@ const struct client_command client_commands[] = {
       "add KEY NUMBER [min=N] [max=N] | list PREFIX | append PREFIX VALUE | "
       "pop PREFIX [to=CLAIMS ttl=DURATION] | touch KEY ttl=DURATION]...",
       "apply several operations atomically, from arguments or standard input",
-      FLAG_WRITE | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX, .run = client_batch },
+      FLAG_WRITE | FLAG_WAIT | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX, .run = client_batch },
     { "txn", "[if COMPARISON...] [then OPERATION...] [else OPERATION...]",
       "compare keys, then atomically apply one of two lists of operations",
-      FLAG_WRITE | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX, .run = client_txn },
+      FLAG_WRITE | FLAG_WAIT | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX, .run = client_txn },
     { "lease", "[list | grant TIME | keepalive LEASE | revoke LEASE]",
       "list, grant, renew or revoke leases, which make keys expire", 0, 0, 2, .run = client_lease },
     { "lock", "NAME [-- COMMAND [ARG...]]",

@@ -114,7 +114,8 @@ static int check_cluster(struct session *session, const char *name)
     struct holdfast_result *result = client_first_key(session, holdfast_text(prefix));
     if (client_status_of(result) == COMMAND_NO_CLUSTER)
         return client_fail(session, result);
-    if (result->n_kvs > 0 && result->kvs[0].lease != NULL && isatty(STDERR_FILENO))
+    bool is_held = result->n_kvs > 0 && result->kvs[0].lease != NULL;
+    if (is_held && session->flags.limit <= 1 && isatty(STDERR_FILENO))
         fputs("holdfast: waiting for the lock; --wait sets a limit\n", stderr);
     holdfast_result_free(result);
     return COMMAND_OK;
@@ -146,6 +147,7 @@ static int acquire(struct lock *lock, struct session *session, const char *name)
     gethostname(host, sizeof host - 1);
     snprintf(own, sizeof own, "%s:%ld", host, (long)getpid());
     options.ttl_ms = flags->lock_ttl_ms;
+    options.limit = flags->limit;
     options.wait_ms = flags->wait.given ? flags->wait.ms : HOLDFAST_WAIT_FOREVER;
     options.value = holdfast_text(flags->value != NULL ? flags->value : own);
     options.lost = on_lock_lost;

@@ -359,15 +359,17 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
     if (request->takes_timeout)
         buffer_format(&url, "%ctimeout=%ums", strchr(request->target, '?') == NULL ? '?' : '&',
                       node_ms);
-    /* Starting with `&` is safe, because the URL already has a query.  Only writes have an
-     * idempotency key, and the code above adds the timeout parameter to every write. */
+    /* Starting with `&` is safe, because the URL already has a query.  The code above adds the
+     * timeout parameter to every request that waits or has an idempotency key. */
+    if (request->wait_ms > 0)
+        buffer_format(&url, "&wait=%ums", request->wait_ms);
     if (request->key != NULL)
         buffer_format(&url, "&idempotency_window=%us", request->key->window_s);
     if (headers != NULL && !url.failed && set_options(curl, request, url.data, headers, &sending)) {
         curl_easy_setopt(curl, CURLOPT_USERAGENT, db->user_agent);
         tls_set_curl_options(curl, db);
         if (request->sink == NULL) {
-            curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms);
+            curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms + request->wait_ms);
         } else {
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
             /* A download or a watch has no total timeout, and fails only after a long silence.

@@ -330,6 +330,8 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
     buffer_text(&no_wait, "/locks/");
     buffer_percent(&no_wait, name, false);
     buffer_format(&no_wait, "?ttl=%" PRIu64 "ms", lease->options.ttl_ms);
+    if (lease->options.limit > 1)
+        buffer_format(&no_wait, "&limit=%" PRIu64, lease->options.limit);
     buffer_add(&waiting, no_wait.data, no_wait.size);
     if (wait_ms >= WAIT_MIN_MS)
         buffer_format(&waiting, "&wait=%" PRIu64 "ms", wait_ms);

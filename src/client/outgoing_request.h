@@ -29,6 +29,10 @@ struct request {
     bool is_write;
     /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
     bool takes_timeout;
+    /* How long the node may wait until the batch or transaction can succeed (?wait=), or 0.  This
+     * time is not part of any timeout.  retry.c reduces it for each attempt to the time that is
+     * left. */
+    uint32_t wait_ms;
     /* True if the caller wants the raw response.  The body then need not be JSON, and an error
      * response is returned to the caller instead of causing a retry on another node. */
     bool is_document;

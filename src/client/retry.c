@@ -55,6 +55,7 @@ enum {
     CONNECT_SHARE_MIN_MS = 200,
     /* A call does not refresh the list of members unless it has more than this time left. */
     LEARN_NEEDS_MS = 40,
+    WAIT_MIN_MS = 100, /* The shortest time that a node accepts in ?wait=. */
 };
 
 /* The state of one library call across all its attempts. */
@@ -66,6 +67,9 @@ struct call {
     /* The only node that may be asked, if the application named one.  Otherwise NULL. */
     const char *only;
     uint64_t deadline_ms;
+    /* When the request's `wait_ms` is over, or 0 if the request does not wait.  The call's timeout
+     * begins only then. */
+    uint64_t wait_until_ms;
     /* A time shortly before the deadline.  From then on, the request is sent even to nodes that
      * report that they are not ready. */
     uint64_t last_resort_ms;
@@ -355,12 +359,15 @@ static bool check_node(struct call *call, const char *node, uint64_t now)
 static enum verdict try_node(struct call *call, const char *node, uint64_t now)
 {
     struct holdfast *db = call->db;
-    uint32_t remaining = (uint32_t)(call->deadline_ms - now), timeout = remaining;
+    uint32_t remaining = (uint32_t)(call->deadline_ms - max_u64(now, call->wait_until_ms));
+    uint32_t timeout = remaining;
     struct exchange exchange;
     struct result before;
     bool alone = has_single_node(call);
     struct request request = *call->request;
     request.key = call->key.key[0] != '\0' ? &call->key : NULL;
+    request.wait_ms =
+        now < call->wait_until_ms ? (uint32_t)max_u64(call->wait_until_ms - now, WAIT_MIN_MS) : 0;
     bool waits_for_lock = strncmp(request.target, "/locks/", strlen("/locks/")) == 0;
     bool can_move_on = !request.is_write || (request.key != NULL && !waits_for_lock);
     /* One unresponsive node must not use up the whole timeout.  So if there are other nodes, a
@@ -573,11 +580,13 @@ static uint64_t refresh_members(struct holdfast *db, struct connection *connecti
     return call.deadline_ms - (now + most_ms);
 }
 
-/* Sets the call's deadline, `timeout_ms` from now.  Nodes that report that they are not ready are
- * avoided until the last quarter of the timeout. */
+/* Sets the call's deadline: the request's time to wait, and then `timeout_ms`.  Nodes that report
+ * that they are not ready are avoided until the last quarter of the timeout. */
 static void set_deadline(struct call *call, uint32_t timeout_ms)
 {
-    call->deadline_ms = monotonic_ms() + timeout_ms;
+    uint64_t wait_until_ms = monotonic_ms() + call->request->wait_ms;
+    call->wait_until_ms = call->request->wait_ms > 0 ? wait_until_ms : 0;
+    call->deadline_ms = wait_until_ms + timeout_ms;
     call->last_resort_ms = call->deadline_ms - timeout_ms / 4;
 }
 

@@ -28,6 +28,7 @@ from ._values import Json, duration, to_bytes
 _ATTEMPT_S = 2.0  # doubles whenever an attempt times out
 _PAUSE_MIN_S, _PAUSE_MAX_S = 0.005, 0.5
 _DONE_PER_REQUEST, _DONE_MAX = 16, 4096
+WAIT_MIN_S, WAIT_MAX_S = 0.1, 600.0  # what a node accepts in ?wait=
 _WINDOW_SLACK_S = 300  # keys are kept briefly at first: a short process never acknowledges them
 _WINDOW_FULL_S = 7 * 24 * 3600  # the node's own window limits it
 
@@ -43,6 +44,7 @@ class Request:
     no_retry: bool = False  # cannot be repeated safely
     streams: bool = False
     wait: float = 0.0  # the node may hold the response back for this long
+    sends_wait: bool = False  # each attempt passes what is left of `wait` as ?wait=
     timeout: float | None = None
     sent_key: str | None = None  # the Idempotency-Key, once `send` has chosen it
 
@@ -125,10 +127,14 @@ class Caller:
         headers = self._headers | (self._key_headers(request) if request.keyed else {})
         request.sent_key = headers.get("Idempotency-Key")
         timeout = self.timeout if request.timeout is None else request.timeout
-        deadline = now() + request.wait + timeout
+        wait_end = now() + request.wait
+        deadline = wait_end + timeout
         attempt_s, pause, maybe_applied = min(_ATTEMPT_S, timeout / 3), _PAUSE_MIN_S, False
         while True:
             node, begun = self.nodes.current, now()
+            if request.sends_wait:
+                left = min(wait_end - begun, request.wait)
+                request.query["wait"] = duration(max(left, WAIT_MIN_S)) if left > 0 else None
             if request.keyed:
                 window = request.wait + timeout + _WINDOW_SLACK_S
                 request.query["idempotency_window"] = duration(
@@ -140,7 +146,8 @@ class Caller:
                 maybe_applied = maybe_applied or error.outcome == "unknown"
                 if request.keyed and not request.key and not maybe_applied and _refuses_keys(error):
                     del request.query["idempotency_window"]
-                    return await self.send(replace(request, keyed=False, no_retry=True))
+                    return await self.send(replace(request, keyed=False, no_retry=True,
+                                                   wait=max(wait_end - now(), 0)))
                 transient = isinstance(error, Unavailable)
                 if transient:
                     self.nodes.failed(node)
@@ -153,7 +160,7 @@ class Caller:
             else:
                 self._finished(request, headers, maybe_applied)
                 return response
-            if now() - begun >= attempt_s:
+            if now() - max(begun, wait_end) >= attempt_s:  # a long wait is not a slow node
                 attempt_s *= 2
             await self.closed.wait_until(now() + random.uniform(pause / 2, pause))
             pause = min(2 * pause, _PAUSE_MAX_S)

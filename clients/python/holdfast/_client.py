@@ -6,10 +6,10 @@ import pathlib
 from typing import Any, Callable, Iterable, Sequence
 
 from . import op
-from ._caller import Caller, Request
+from ._caller import WAIT_MAX_S, Caller, Request
 from ._errors import Error
 from ._fork import in_tls, this_process
-from ._io import AsyncIo, Io
+from ._io import AsyncIo, Io, now
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
 from ._tls import new_context
@@ -82,16 +82,19 @@ class BaseClient:
         return True
 
     async def _run(self, path: str, body: Json, operations: list[Json],
-                   key: str | None) -> TxnResult:
+                   key: str | None, wait: float = 0.0) -> TxnResult:
+        if not 0 <= wait <= WAIT_MAX_S:
+            raise ValueError(f"one request can wait for 0 to {WAIT_MAX_S:.0f} seconds")
         for operation in operations:
             check_deleted_prefix(operation)
         # Without an idempotency key, a node serves a request that only reads without the log.
         keyed = key is not None or any(op.get("type") not in ("get", "list") for op in operations)
-        request = Request("POST", path, {}, body, keyed=keyed, key=key)
+        request = Request("POST", path, {}, body, keyed=keyed, key=key, wait=wait, sends_wait=True)
         return read_txn(await self._caller.call(request))
 
-    async def _run_one(self, operation: Json, key: str | None) -> Result:
-        return (await self._run("/batch", {"operations": [operation]}, [operation], key)).results[0]
+    async def _run_one(self, operation: Json, key: str | None, wait: float = 0.0) -> Result:
+        body = {"operations": [operation]}
+        return (await self._run("/batch", body, [operation], key, wait)).results[0]
 
 
 class AsyncClient(BaseClient):
@@ -165,11 +168,21 @@ class AsyncClient(BaseClient):
         return (await self._run_one(operation, idempotency_key)).key
 
     async def pop(self, prefix: Data, *, to: Data | None = None, value: Data | None = None,
-                  ttl: float | None = None, lease: str | None = None,
+                  ttl: float | None = None, lease: str | None = None, wait: float = 0.0,
                   idempotency_key: str | None = None) -> Result | None:
-        """Deletes or claims the first key of a queue; None if there is none. See `op.pop`."""
+        """Deletes or claims the first key of a queue; None if there is none. See `op.pop`.
+
+        wait: seconds to wait for a key; `math.inf` for no limit. At most 600 with `idempotency_key`.
+        """
         operation = op.pop(prefix, to=to, value=value, ttl=ttl, lease=lease)
-        result = await self._run_one(operation, idempotency_key)
+        wait_end = now() + wait
+        # An empty pop changes nothing, so a long wait can be split into several requests.
+        while wait > WAIT_MAX_S and idempotency_key is None:
+            result = await self._run_one(operation, None, WAIT_MAX_S)
+            if result.value is not None:
+                return result
+            wait = max(wait_end - now(), 0)
+        result = await self._run_one(operation, idempotency_key, wait)
         return None if result.value is None else result
 
     async def list(self, prefix: Data | None = None, *, start: Data | None = None,
@@ -238,18 +251,24 @@ class AsyncClient(BaseClient):
         body = {"to": when_text(to), "dry_run": dry_run}
         return int((await self._caller.call(Request("POST", "/compact", {}, body)))["to"])
 
-    async def batch(self, operations: Iterable[Json], *,
+    async def batch(self, operations: Iterable[Json], *, wait: float = 0.0,
                     idempotency_key: str | None = None) -> TxnResult:
-        """Applies operations of `holdfast.op` in order, all or none."""
+        """Applies operations of `holdfast.op` in order, all or none.
+
+        wait: seconds to wait until each pop finds a key, at most 600. Then it is applied as it is.
+        """
         body = {"operations": [*operations]}
-        return await self._run("/batch", body, body["operations"], idempotency_key)
+        return await self._run("/batch", body, body["operations"], idempotency_key, wait)
 
     async def txn(self, when: Iterable[Json] = (), then: Iterable[Json] = (),
-                  otherwise: Iterable[Json] = (), *,
+                  otherwise: Iterable[Json] = (), *, wait: float = 0.0,
                   idempotency_key: str | None = None) -> TxnResult:
-        """Atomically applies `then` if all comparisons of `when` hold, else `otherwise`."""
+        """Atomically applies `then` if all comparisons of `when` hold, else `otherwise`.
+
+        wait: seconds to wait until the comparisons hold, at most 600.
+        """
         body = {"if": [*when], "then": [*then], "else": [*otherwise]}
-        return await self._run("/txn", body, body["then"] + body["else"], idempotency_key)
+        return await self._run("/txn", body, body["then"] + body["else"], idempotency_key, wait)
 
     async def defrag(self, *, wait: float = 3600.0) -> Any:
         """Shrinks the files of one node; returns its `name`, `bytes_before` and `bytes_after`.
@@ -284,6 +303,9 @@ class AsyncClient(BaseClient):
         return AsyncLease(self._caller, ttl)
 
     def lock(self, name: str, value: Data = "", *, ttl: float = 15.0,
-             wait: float | None = None) -> AsyncLock:
-        """A lock for a with block, which raises Locked after `wait` seconds. None: no limit."""
-        return AsyncLock(self._caller, name, value, ttl, wait)
+             wait: float | None = None, limit: int = 1) -> AsyncLock:
+        """A lock for a with block, which raises Locked after `wait` seconds. None: no limit.
+
+        limit: how many clients may hold the lock together. All must pass the same number.
+        """
+        return AsyncLock(self._caller, name, value, ttl, wait, limit)

@@ -10,14 +10,13 @@ import contextlib
 import math
 from typing import TypeVar
 
-from ._caller import Caller, Request
+from ._caller import WAIT_MAX_S, WAIT_MIN_S, Caller, Request
 from ._errors import Error, LeaseLost, Locked, Unavailable
 from ._io import now
 from ._values import Data, duration, member, read_key
 
 _RENEWALS = 3  # in each time to live
 _LOCK_RENEW_MAX_S = 1.0
-_WAIT_MIN_S, _WAIT_MAX_S = 0.1, 600.0  # of one request for a lock
 _INTERRUPTS = KeyboardInterrupt, SystemExit, asyncio.CancelledError
 Self = TypeVar("Self", bound="AsyncLease")
 
@@ -124,17 +123,18 @@ class AsyncLock(AsyncLease):
     """A lock, and the lease that holds it. `key` and the fencing `token` come with `acquire`."""
 
     def __init__(self, caller: Caller, name: str, value: Data, ttl: float,
-                 wait: float | None) -> None:
+                 wait: float | None, limit: int) -> None:
         super().__init__(caller, ttl)
         self.key, self.token, self._name = "", 0, name
         self._interval = min(self._interval, _LOCK_RENEW_MAX_S)
         self._body, self._wait = member("value", value), math.inf if wait is None else wait
+        self._query = {"ttl": duration(self.ttl), "limit": None if limit == 1 else limit}
 
     async def _obtain(self, begun: float) -> str:
         while True:
             left = begun + self._wait - now()
-            wait = min(max(left, _WAIT_MIN_S), _WAIT_MAX_S) if left > 0 else 0
-            query = {"ttl": duration(self.ttl), "wait": duration(wait or None)}
+            wait = min(max(left, WAIT_MIN_S), WAIT_MAX_S) if left > 0 else 0
+            query = self._query | {"wait": duration(wait or None)}
             request = Request("POST", "/locks/" + self._name, query, self._body, keyed=True,
                               wait=wait)
             try:
@@ -159,7 +159,7 @@ class AsyncLock(AsyncLease):
         """A copy of the request that does not wait leaves the queue, or gets the lock."""
         if key is None:
             return
-        request = Request("POST", "/locks/" + self._name, {"ttl": duration(self.ttl)}, self._body,
+        request = Request("POST", "/locks/" + self._name, dict(self._query), self._body,
                           keyed=True, key=key, timeout=min(self.ttl, self._caller.timeout))
         with contextlib.suppress(Error):
             await self._revoke((await self._caller.call(request))["lease"])
