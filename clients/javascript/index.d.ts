@@ -93,6 +93,8 @@ export interface ListOptions extends ReadOptions, Filter, Bounds {
 }
 
 export interface HistoryOptions extends CallOptions {
+  /** Narrows the history of a prefix. */
+  match?: Filter["match"];
   limit?: number | undefined;
   keysOnly?: boolean | undefined;
 }
@@ -332,7 +334,7 @@ export const op: {
   append(prefix: Data, value: Data, options?: Expiry): Operation<WriteResult>;
   pop(prefix: Data, options?: ClaimOptions): Operation<PopResult>;
   /** Reads up to 1,000 keys. */
-  list(prefix: Data, options?: { limit?: number | undefined }): Operation<ListResult>;
+  list(prefix: Data, options?: Filter & { limit?: number | undefined }): Operation<ListResult>;
 };
 
 // ---- watches, leases and locks

@@ -372,6 +372,8 @@ struct holdfast_op_result {
      * items of the earlier operations.  A list operation has one item for each key.  A pop
      * operation that moves a key to the prefix `extras->to` has one item, for the new key. */
     uint32_t n_kvs;
+    /* Likewise, the number of `holdfast_result.prefixes` that belong to a list with a delimiter. */
+    uint32_t n_prefixes;
 };
 
 struct holdfast_member {
@@ -536,7 +538,7 @@ struct holdfast_range {
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
                                       const struct holdfast_call *call);
 
-/* Extra arguments for HOLDFAST_OP_ADD_WITHIN and HOLDFAST_OP_POP. */
+/* Extra arguments for HOLDFAST_OP_ADD_WITHIN, HOLDFAST_OP_POP and HOLDFAST_OP_LIST. */
 struct holdfast_op_extras {
     /* The bounds of the sum for HOLDFAST_OP_ADD_WITHIN, as decimal text.  NULL means no bound. */
     const char *min, *max;
@@ -545,6 +547,8 @@ struct holdfast_op_extras {
      * the marker exists.  The operation must also have `ttl_ms` or `lease`, so that the marker
      * expires. */
     struct holdfast_bytes to;
+    /* For HOLDFAST_OP_LIST, these work as in struct holdfast_range. */
+    struct holdfast_bytes delimiter, match;
 };
 
 /* One operation of a batch or a transaction.  Applications pass arrays of this struct, so its size
@@ -564,7 +568,7 @@ struct holdfast_op {
     bool conditional;
     union {
         uint64_t if_revision;
-        /* Only HOLDFAST_OP_POP and HOLDFAST_OP_ADD_WITHIN use `extras`.  It may be NULL. */
+        /* Only a pop, a list and HOLDFAST_OP_ADD_WITHIN use `extras`.  It may be NULL. */
         const struct holdfast_op_extras *extras;
     };
     /* The key that this operation sets or creates expires after `ttl_ms`, or when the lease with
@@ -595,10 +599,12 @@ struct holdfast_history {
     const char *cursor;
     uint32_t limit; /* The most changes in one page.  0 means the node's default, 1,000. */
     bool keys_only;
+    /* If set, only keys that match this pattern, as in struct holdfast_range.  Not with `key`. */
+    struct holdfast_bytes match;
 };
 #define HOLDFAST_HISTORY_INIT                                                                      \
     {                                                                                              \
-        sizeof(struct holdfast_history), { NULL, 0 }, { NULL, 0 }, NULL, 0, false                  \
+        sizeof(struct holdfast_history), { NULL, 0 }, { NULL, 0 }, NULL, 0, false, { NULL, 0 }     \
     }
 
 /* Returns one page of past puts and deletes in `changes`, newest first.  Even an empty page need

@@ -114,10 +114,17 @@ struct kv_op {
          * taken.  The pop picks the first item that is not yet taken, and marks it by creating a
          * key under this prefix. */
         struct slice to;
+        /* If not empty, a list (kv_op_is_list) returns one item with revision 0 for all keys that
+         * are equal up to this delimiter.  struct list_query has an example. */
+        struct slice delimiter;
     };
-    /* The value to store.  For a KV_GUARD that tests a key's value (ASPECT_VALUE), the value to
-     * compare with.  At most VALUE_SIZE_MAX bytes. */
-    struct slice value;
+    union {
+        /* The value to store.  For a KV_GUARD that tests a key's value (ASPECT_VALUE), the value to
+         * compare with.  At most VALUE_SIZE_MAX bytes. */
+        struct slice value;
+        /* If not empty, a list returns only the keys that match this pattern (pattern.h). */
+        struct slice match;
+    };
     /* The meaning of `number` depends on the type:
      *
      *     KV_ADD    the increment, as an int64_t
@@ -188,6 +195,13 @@ static inline bool kv_op_writes(const struct kv_op *op)
 static inline enum kv_op_type program_awaited_type(const struct kv_op *ops, uint32_t n)
 {
     return n > 0 && ops[0].type == KV_GUARD ? KV_GUARD : KV_POP;
+}
+
+/* Returns true for the operation that the REST API calls "list": a get that returns a page of the
+ * keys under a prefix.  Only a list may have a `delimiter` or a `match`. */
+static inline bool kv_op_is_list(const struct kv_op *op)
+{
+    return op->type == KV_GET && op->scope == SCOPE_PREFIX && !op->deferrable;
 }
 
 /* A KV_POP has two prefixes: `key` for the items of its queue, and `to` for the keys that mark

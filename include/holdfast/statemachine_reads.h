@@ -181,6 +181,8 @@ MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct c
 struct history_query {
     struct slice key;    /* The key whose history is wanted.  If it is empty, `prefix` applies. */
     struct slice prefix; /* If `key` is empty, the history covers all keys with this prefix. */
+    /* If not empty, only those keys under `prefix` that match this valid pattern (pattern.h). */
+    struct slice match;
     /* Only changes older than this one (a revision and an index within it) are returned, which lets
      * a client ask for the next page.  If `before.revision` is 0, the page begins with the newest
      * change. */

@@ -59,7 +59,8 @@
 #define PARAMS_LIST                                                                                \
     (PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY |       \
      PARAM_ORDER | PARAM_COUNT_ONLY | PARAM_DELIMITER | PARAM_MATCH | PARAMS_PAST)
-#define PARAMS_HISTORY (PARAM_KEY | PARAM_PREFIX | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY)
+#define PARAMS_HISTORY                                                                             \
+    (PARAM_KEY | PARAM_PREFIX | PARAM_LIMIT | PARAM_CURSOR | PARAM_KEYS_ONLY | PARAM_MATCH)
 #define PARAMS_WATCH                                                                               \
     (PARAM_KEY | PARAM_PREFIX | PARAM_START | PARAM_END | PARAM_FROM_REVISION | PARAM_PREVIOUS |   \
      PARAM_HEARTBEAT | PARAM_WAIT | PARAM_INITIAL | PARAM_KEYS_ONLY | PARAM_TIMELINE | PARAM_MATCH)

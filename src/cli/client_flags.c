@@ -57,7 +57,7 @@ const struct flag client_flags[] = {
     { "delimiter", "TEXT", "list one level, like a directory, with this separator (such as /)",
       flag_text, AT(delimiter), .groups = FLAG_RANGE },
     { "match", "PATTERN", "only keys that match; * matches any bytes except /, and ** any bytes",
-      flag_text, AT(match), .groups = FLAG_RANGE | FLAG_WATCH },
+      flag_text, AT(match), .groups = FLAG_RANGE | FLAG_WATCH | FLAG_HISTORY | FLAG_EXPORT },
     { "limit", "N", "maximum number of keys (default: all)", flag_count, AT(limit), .min = 1,
       .max = UINT32_MAX, .groups = FLAG_RANGE },
     { "limit", "N", "maximum number of changes (default: all)", flag_count, AT(limit), .min = 1,

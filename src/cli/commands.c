@@ -33,7 +33,8 @@ const struct client_command client_commands[] = {
       FLAG_TO | FLAG_CONFIRM, 0, 0, .run = client_compact },
     { "batch",
       "[set KEY VALUE | get KEY | delete KEY | delete-prefix PREFIX | delete-all | "
-      "add KEY NUMBER [min=N] [max=N] | list PREFIX | append PREFIX VALUE | "
+      "add KEY NUMBER [min=N] [max=N] | list PREFIX [match=PATTERN] [delimiter=TEXT] [limit=N] | "
+      "append PREFIX VALUE | "
       "pop PREFIX [to=CLAIMS ttl=DURATION] | touch KEY ttl=DURATION]...",
       "apply several operations atomically, from arguments or standard input",
       FLAG_WRITE | FLAG_WAIT | FLAG_PERCENT | FLAG_FILE, 0, WORDS_MAX, .run = client_batch },

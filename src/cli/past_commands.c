@@ -78,10 +78,13 @@ int client_history(struct session *session, int argc, char **argv)
     struct pager pager = { .history = &history };
     bool has_key = argc == 1;
     bool has_prefix = flags->prefix != NULL;
-    if (has_key == has_prefix || (has_key && argv[0][0] == '\0'))
-        return usage_error("history takes a key, or --prefix=PREFIX for all keys with that prefix");
-    if (!client_key(has_key ? argv[0] : flags->prefix, flags->percent,
-                    has_key ? &history.key : &history.prefix))
+    bool has_match = flags->match != NULL;
+    if (has_key == (has_prefix || has_match) || (has_key && argv[0][0] == '\0'))
+        return usage_error("history takes a key, or --prefix=PREFIX for all keys with that prefix, "
+                           "or --match=PATTERN");
+    if ((has_key && !client_key(argv[0], flags->percent, &history.key)) ||
+        (has_prefix && !client_key(flags->prefix, flags->percent, &history.prefix)) ||
+        (has_match && !client_key(flags->match, flags->percent, &history.match)))
         return COMMAND_USAGE;
     history.keys_only = flags->keys_only;
     while (pager_next(session, &pager))

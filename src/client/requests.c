@@ -256,18 +256,13 @@ static void add_paging(struct buffer *target, const char *cursor, uint32_t limit
         param_add(target, "keys_only=1");
 }
 
-static int ascending(const void *a, const void *b)
+static void reverse(struct holdfast_bytes *items, size_t n)
 {
-    const struct holdfast_bytes *x = a, *y = b;
-    int order = memcmp(x->data, y->data, x->size < y->size ? x->size : y->size);
-    if (order != 0 || x->size == y->size)
-        return order;
-    return x->size < y->size ? -1 : 1;
-}
-
-static int descending(const void *a, const void *b)
-{
-    return ascending(b, a);
+    for (size_t i = 0; i < n / 2; i++) {
+        struct holdfast_bytes first = items[i];
+        items[i] = items[n - 1 - i];
+        items[n - 1 - i] = first;
+    }
 }
 
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
@@ -290,11 +285,9 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
     if (all.descending)
         param_add(&target, "order=desc");
     struct holdfast_result *result = finish_read(db, &target, &c, RESPONSE_LIST);
-    /* The node returns the prefixes in two arrays, one as text and one in base64.
-     * `result->prefixes` holds the contents of both arrays, so it must be sorted again. */
-    if (result->n_prefixes > 1)
-        qsort((void *)result->prefixes, result->n_prefixes, sizeof(*result->prefixes),
-              all.descending ? descending : ascending);
+    /* response_parser.c has sorted the prefixes in ascending order. */
+    if (all.descending)
+        reverse((struct holdfast_bytes *)result->prefixes, result->n_prefixes);
     return result;
 }
 
@@ -326,6 +319,7 @@ struct holdfast_result *holdfast_history(struct holdfast *db,
     param_optional(&target, "key", h.key);
     if (h.key.size == 0 || h.prefix.size > 0)
         param_bytes(&target, "prefix", h.prefix);
+    param_optional(&target, "match", h.match);
     add_paging(&target, h.cursor, h.limit, h.keys_only);
     return finish_read(db, &target, &c, RESPONSE_HISTORY);
 }
@@ -456,7 +450,8 @@ static bool has_prefix(const struct holdfast_op *op)
 
 static bool takes_extras(const struct holdfast_op *op)
 {
-    return op->type == HOLDFAST_OP_POP || op->type == HOLDFAST_OP_ADD_WITHIN;
+    return op->type == HOLDFAST_OP_POP || op->type == HOLDFAST_OP_ADD_WITHIN ||
+           op->type == HOLDFAST_OP_LIST;
 }
 
 static void add_extras(struct buffer *body, const struct holdfast_op_extras *extras)
@@ -466,6 +461,10 @@ static void add_extras(struct buffer *body, const struct holdfast_op_extras *ext
      * `to` it deletes the item. */
     if (extras->to.data != NULL)
         buffer_json_bytes(body, "to", extras->to);
+    if (extras->delimiter.size > 0)
+        buffer_json_bytes(body, "delimiter", extras->delimiter);
+    if (extras->match.size > 0)
+        buffer_json_bytes(body, "match", extras->match);
     if (extras->min != NULL)
         buffer_json_bytes(body, "min", holdfast_text(extras->min));
     if (extras->max != NULL)

@@ -9,6 +9,7 @@
 
 #include <cjson/cJSON.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 struct cJSON *response_parse(const struct buffer *body)
@@ -265,18 +266,39 @@ static bool decode_array(struct result *result, const cJSON *list, bool is_base6
     return true;
 }
 
-static bool read_prefixes(struct result *result, const cJSON *json)
+static size_t count_prefixes(const cJSON *list)
 {
-    const cJSON *texts = tree_get(json, "prefixes");
-    const cJSON *encoded = tree_get(json, "prefixes_b64");
-    size_t n_texts = (size_t)cJSON_GetArraySize(texts);
-    size_t n = n_texts + (size_t)cJSON_GetArraySize(encoded);
-    struct holdfast_bytes *prefixes = result_alloc(result, n, sizeof(*prefixes));
-    if (prefixes == NULL || !decode_array(result, texts, false, prefixes) ||
-        !decode_array(result, encoded, true, prefixes + n_texts))
+    return (size_t)cJSON_GetArraySize(tree_get(list, "prefixes")) +
+           (size_t)cJSON_GetArraySize(tree_get(list, "prefixes_b64"));
+}
+
+static int compare_bytes(const void *a, const void *b)
+{
+    const struct holdfast_bytes *x = a, *y = b;
+    int order = memcmp(x->data, y->data, x->size < y->size ? x->size : y->size);
+    if (order != 0 || x->size == y->size)
+        return order;
+    return x->size < y->size ? -1 : 1;
+}
+
+/* Appends the prefixes of `list` to the result's `prefixes`, which must have room for them.  The
+ * node sends them in two arrays, one as text and one in base64, so they are sorted again here. */
+static bool read_prefixes(struct result *result, const cJSON *list)
+{
+    struct holdfast_result *r = &result->public;
+    const cJSON *texts = tree_get(list, "prefixes");
+    size_t n = count_prefixes(list);
+    if (n == 0)
+        return true;
+    if (r->prefixes == NULL) /* Memory ran out. */
         return false;
-    result->public.prefixes = prefixes;
-    result->public.n_prefixes = n;
+    struct holdfast_bytes *out = (struct holdfast_bytes *)r->prefixes + r->n_prefixes;
+    if (!decode_array(result, texts, false, out) ||
+        !decode_array(result, tree_get(list, "prefixes_b64"), true,
+                      out + cJSON_GetArraySize(texts)))
+        return false;
+    qsort(out, n, sizeof *out, compare_bytes);
+    r->n_prefixes += n;
     return true;
 }
 
@@ -300,6 +322,7 @@ static bool fill_list(struct result *result, const cJSON *json)
     }
     r->more = tree_is_true(json, "more");
     r->cursor = read_text(result, json, "cursor");
+    r->prefixes = result_alloc(result, count_prefixes(json), sizeof(*r->prefixes));
     return read_prefixes(result, json) && (!r->more || r->cursor[0] != '\0');
 }
 
@@ -380,8 +403,9 @@ static bool read_op_type(const cJSON *json, enum holdfast_op_type *type)
     return false;
 }
 
-/* Reads the result of a list operation in a batch.  Its keys are appended to the result's `kvs`,
- * after those of earlier operations.  fill_batch has allocated room for all of them. */
+/* Reads the result of a list operation in a batch.  Its keys and prefixes are appended to the
+ * result's `kvs` and `prefixes`, after those of earlier operations.  fill_batch has allocated room
+ * for all of them. */
 static bool read_listed(struct result *result, const cJSON *json, struct holdfast_op_result *op)
 {
     struct holdfast_kv *kvs = (struct holdfast_kv *)result->public.kvs;
@@ -397,7 +421,8 @@ static bool read_listed(struct result *result, const cJSON *json, struct holdfas
     }
     op->more = tree_is_true(json, "more");
     op->ok = true;
-    return true;
+    op->n_prefixes = (uint32_t)count_prefixes(json);
+    return read_prefixes(result, json);
 }
 
 static bool read_claim(struct result *result, const cJSON *json, struct holdfast_op_result *op)
@@ -438,15 +463,17 @@ static bool fill_batch(struct result *result, const cJSON *json)
 {
     struct holdfast_result *r = &result->public;
     const cJSON *list = tree_get(json, "results"), *item;
-    size_t n_kvs = 0;
+    size_t n_kvs = 0, n_prefixes = 0;
     cJSON_ArrayForEach(item, list)
     {
+        n_prefixes += count_prefixes(item);
         n_kvs += (size_t)cJSON_GetArraySize(tree_get(item, "kvs"));
         if (tree_get(item, "claim_revision") != NULL)
             n_kvs++;
     }
     struct holdfast_op_result *ops = alloc_for(result, list, sizeof(*ops));
     r->kvs = n_kvs > 0 ? result_alloc(result, n_kvs, sizeof(*r->kvs)) : NULL;
+    r->prefixes = n_prefixes > 0 ? result_alloc(result, n_prefixes, sizeof(*r->prefixes)) : NULL;
     if (ops == NULL || (n_kvs > 0 && r->kvs == NULL) ||
         !read_number(json, "revision", &r->revision))
         return false;

@@ -30,7 +30,8 @@ def repeatable(request):
 def bounded_and_claiming():
     """The first is repeated up to the limit, which pops cannot reach."""
     return [{"type": "add", "key": fresh(), "max": str(2**63 - 1)}, {"type": "add", "key": fresh(), "min": 0},
-            {"type": "pop", "prefix": "q/", "to": "r/", "ttl": "1s"}, {"type": "pop", "prefix": "q/", "to_b64": "r/", "ttl": "1s"}]
+            {"type": "pop", "prefix": "q/", "to": "r/", "ttl": "1s"}, {"type": "pop", "prefix": "q/", "to_b64": "r/", "ttl": "1s"},
+            {"type": "list", "prefix": "a", "match": "*", "delimiter": "/"}, {"type": "list", "prefix": "a", "match_b64": "*", "delimiter_b64": "/"}]
 
 
 def lock_release(f):
@@ -82,7 +83,7 @@ REST = {
     "watch": [long_poll, lambda f: {"query": {"key": f.key(), "initial": "1", "heartbeat": "1s"}},
               lambda f: {"query": {"start": "a", "end": "z", "match": "**"},
                          "headers": {"Accept": "text/event-stream", "Last-Event-ID": f.revision()}}],
-    "history": [lambda f: {"query": {"key": f.key()}}, lambda f: {"query": {"prefix": f.key(), "limit": 1}}],
+    "history": [lambda f: {"query": {"key": f.key()}}, lambda f: {"query": {"prefix": f.key(), "limit": 1, "match": "**"}}],
     "usage": [lambda f: {"query": {"prefix": f.key(), "start": "a"}}],
     "revert": [lambda f: repeatable(body(key=f.key(), to="now")),
                lambda f: body(prefix="reverted", to="now", dry_run=True, if_unchanged_since=f.revision()),

@@ -36,7 +36,7 @@ static void call_all(struct holdfast *db, const struct holdfast_call *call)
     const struct holdfast_revert revert = { .size = sizeof revert, .key = a, .to = "1" };
     const struct holdfast_range range = { sizeof range, a, a, a, "c", 1, true, true, true, a, a };
     const struct holdfast_history history = {
-        .size = sizeof history, .key = a, .cursor = "c", .limit = 1, .keys_only = true
+        .size = sizeof history, .key = a, .cursor = "c", .limit = 1, .keys_only = true, .match = a
     };
     const struct holdfast_watch watch = { .size = sizeof watch,
                                           .prefix = a,

@@ -27,10 +27,11 @@ static void check_op(const struct kv_op *op, uint32_t left)
               op->scope <= SCOPE_RANGE);
     FUZZ_MUST(op->key.size <= KEY_SIZE_MAX);
     FUZZ_MUST(op->key.size > 0 || !single || op->type == KV_SKIP);
+    size_t filter_max = kv_op_is_list(op) ? PATTERN_SIZE_MAX : 0;
     FUZZ_MUST(op->end.size <= (op->scope == SCOPE_RANGE ? KEY_SIZE_MAX + 1
                                : claims                 ? KEY_SIZE_MAX
-                                                        : 0));
-    FUZZ_MUST(op->value.size <= (puts || op->aspect == ASPECT_VALUE ? VALUE_SIZE_MAX : 0));
+                                                        : filter_max));
+    FUZZ_MUST(op->value.size <= (puts || op->aspect == ASPECT_VALUE ? VALUE_SIZE_MAX : filter_max));
     FUZZ_MUST(op->condition <= CONDITION_EXISTS);
     FUZZ_MUST(op->condition == CONDITION_NONE ||
               (single && (op->type < KV_GUARD || op->type == KV_TOUCH)));

@@ -53,7 +53,10 @@ static void write_op(struct buffer *text, const struct kv_op *op)
     buffer_format(text, "%s{\"type\":\"%s\"", text->data[text->size - 1] == '[' ? "" : ",",
                   batch_type_name(op));
     buffer_json_bytes(text, batch_key_member(op), holdfast_bytes(op->key.data, op->key.size));
-    if (op->to.size > 0) {
+    if (kv_op_is_list(op) && op->delimiter.size > 0) {
+        buffer_json_bytes(text, "delimiter",
+                          holdfast_bytes(op->delimiter.data, op->delimiter.size));
+    } else if (op->to.size > 0) {
         buffer_json_bytes(text, "to", holdfast_bytes(op->to.data, op->to.size));
         buffer_text(text, ",\"ttl\":\"1s\"");
     }
@@ -64,7 +67,8 @@ static void write_op(struct buffer *text, const struct kv_op *op)
     if (op->has_max)
         buffer_format(text, ",\"max\":\"%lld\"", (long long)op->max);
     if (op->type == KV_SET || op->type == KV_APPEND || op->value.size > 0)
-        buffer_json_bytes(text, "value", holdfast_bytes(op->value.data, op->value.size));
+        buffer_json_bytes(text, kv_op_is_list(op) ? "match" : "value",
+                          holdfast_bytes(op->value.data, op->value.size));
     if (op->type == KV_ADD)
         buffer_format(text, ",\"by\":\"%lld\"", (long long)op->number);
     if (op->type == KV_GET && op->scope == SCOPE_PREFIX)

@@ -191,9 +191,9 @@ export class BaseClient {
 
   /** @type {Api["history"]} */
   async history(keys, options = {}) {
-    checkOptions(options, [...CALL, "limit", "keysOnly"]);
+    checkOptions(options, [...CALL, "match", "limit", "keysOnly"]);
     if (!isData(keys)) checkOptions(keys, ["prefix"]);
-    const query = isData(keys) ? { key: toBytes(keys) } : { prefix: toBytes(keys.prefix) };
+    const query = { ...isData(keys) ? { key: toBytes(keys) } : { prefix: toBytes(keys.prefix) }, ...rangeQuery(options) };
     const changes = [];
     for await (const page of this.#pages("/history", query, options))
       for (const json of page.changes) changes.push(new PastChange(json));

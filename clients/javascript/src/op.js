@@ -109,7 +109,8 @@ export const op = {
   },
 
   list(prefix, options = {}) {
-    checkOptions(options, ["limit"]);
-    return { type: "list", ...member("prefix", prefix), limit: optionalInteger(options.limit) };
+    checkOptions(options, ["limit", "match", "delimiter"]);
+    const filter = { ...optionalMember("match", options.match), ...optionalMember("delimiter", options.delimiter) };
+    return { type: "list", ...member("prefix", prefix), ...filter, limit: optionalInteger(options.limit) };
   },
 };

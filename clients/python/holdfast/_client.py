@@ -210,15 +210,22 @@ class AsyncClient(BaseClient):
             query["cursor"] = page.get("cursor")
         return items
 
-    async def count(self, prefix: Data | None = None, *, match: Data | None = None) -> int:
-        """The number of keys under a prefix. `match`: as for `list`."""
-        request = Request("GET", "/kv", {"prefix": prefix, "match": match, "count_only": True})
-        return int((await self._caller.call(request))["count"])
+    async def count(self, prefix: Data | None = None, *, start: Data | None = None,
+                    end: Data | None = None, at: When | None = None,
+                    delimiter: Data | None = None, match: Data | None = None) -> int:
+        """The number of keys and prefixes that `list` would return."""
+        query = {"prefix": prefix, "start": start, "end": end, "at": when_text(at),
+                 "delimiter": delimiter, "match": match, "count_only": True}
+        return int((await self._caller.call(Request("GET", "/kv", query)))["count"])
 
     async def history(self, key: Data | None = None, *, prefix: Data | None = None,
-                      limit: int | None = None, keys_only: bool = False) -> Sequence[PastChange]:
-        """The changes of a key or a prefix, newest first, from as many pages as it takes."""
-        query: Json = {"key": key, "prefix": prefix, "keys_only": keys_only}
+                      limit: int | None = None, keys_only: bool = False,
+                      match: Data | None = None) -> Sequence[PastChange]:
+        """The changes of a key or a prefix, newest first, from as many pages as it takes.
+
+        match: as for `list`.
+        """
+        query: Json = {"key": key, "prefix": prefix, "match": match, "keys_only": keys_only}
         changes: list[PastChange] = []
         more = True
         while more and len(changes) != limit:

@@ -230,6 +230,7 @@ def read_reverted(json: Json) -> Reverted:
 
 def _read_result(json: Json, revision: int) -> Result:
     items = Listing(map(read_item, json.get("kvs", ())), revision, json.get("more", False))
+    items.prefixes = sorted(read_prefixes(json), key=to_bytes)
     return Result(json["type"], read_key(json), _bytes(json, "value"), json.get("revision", 0),
                   json.get("version", 0), json.get("deleted", 0), items, json.get("lease"),
                   read_key(json, "claim") if "claim_revision" in json else "",

@@ -98,6 +98,10 @@ def pop(prefix: Data, *, to: Data | None = None, value: Data | None = None,
     return json
 
 
-def list(prefix: Data, *, limit: int | None = None) -> Json:
-    """Reads up to 1,000 keys under a prefix."""
-    return _given(type="list", limit=limit) | member("prefix", prefix)
+def list(prefix: Data, *, limit: int | None = None, delimiter: Data | None = None,
+         match: Data | None = None) -> Json:
+    """Reads up to 1,000 keys under a prefix. `delimiter` and `match` are as for `Client.list`."""
+    json = _given(type="list", limit=limit) | member("prefix", prefix)
+    for name, data in ("delimiter", delimiter), ("match", match):
+        json |= {} if data is None else member(name, data)
+    return json

@@ -97,7 +97,8 @@ function showPermissions() {
 
 let timer = 0;
 
-// Typing narrows the list, and finds the text inside other keys.  Enter also opens the key of that name, if there is or was one.
+// Typing narrows the list, and finds the text inside other keys, or the keys that match it if it has a star.
+// Enter also opens the key of that name, if there is or was one.
 function connectSearch(view) {
   const input = $("find-key"), search = text => text ? { prefix: text, find: view === "keys" } : {};
   input.oninput = () => {

@@ -1,4 +1,5 @@
-// Keys that contain a text.  No index has that order, so the search reads the names, in bounded steps.
+// Keys that contain a text, or match a pattern.  No index has that order, so the search reads the names,
+// in bounded steps.  The node itself can test a pattern, and then sends only the names that match.
 import { allowedParts } from "./access.js";
 import { get } from "./api.js";
 import { display, folderOf, member, prefixRange } from "./bytes.js";
@@ -6,11 +7,13 @@ import { $, address, button, counted, failureNote, h, icon, render } from "./dom
 
 const STEP_KEYS = 50_000, STEP_MATCHES = 100;
 
-async function* readableKeys(signal) {
-  for (const part of allowedParts("read", prefixRange(""))) {
+// `match` is a pattern, or undefined for all keys.
+async function* readableKeys(match, signal) {
+  const literalStart = match?.match(/^[^*\\]*/)[0] ?? "";
+  for (const part of allowedParts("read", prefixRange(literalStart))) {
     let page;
     do {
-      page = await get("kv", { ...part, keys_only: true, cursor: page?.cursor }, signal);
+      page = await get("kv", { ...part, match, keys_only: true, cursor: page?.cursor }, signal);
       yield* page.kvs.map(item => member(item, "key"));
     } while (page.more);
   }
@@ -24,25 +27,43 @@ function highlight(name, text) {
   return from < 0 || at < 0 ? null : [name.slice(0, at), h("mark", {}, name.slice(at, end)), name.slice(end)];
 }
 
-// Leaves out the keys that begin with the text, because the list above has those.
+// A search has the `keys` to examine, a `label` for each that is null unless the key is wanted, and its texts.
+// This one leaves out the keys that begin with the text, because the list above has those.
+function textSearch(typed, signal) {
+  const text = display(typed).toLowerCase();
+  return {
+    title: "Elsewhere in the name",
+    keys: readableKeys(undefined, signal),
+    label: key => key.startsWith(typed) ? null : highlight(display(key), text),
+    summary: (found, searched, more) => `${found} of ${more ? "the first " : ""}${counted(searched, "key")}`,
+  };
+}
+
+// A pattern that ends in "/" names folders, so it finds the keys in them.
+const patternSearch = (typed, signal) => ({
+  title: "Keys that match the pattern",
+  keys: readableKeys(typed.endsWith("/") ? `${typed}**` : typed, signal),
+  label: display,
+  summary: (found, _, more) => `${more ? "the first " : ""}${counted(found, "key")}`,
+});
+
 export function showMatches(place, signal, isSelected) {
-  const text = display(place.prefix).toLowerCase();
-  const keys = readableKeys(signal), matches = [];
+  const { title, keys, label, summary } = (place.prefix.includes("*") ? patternSearch : textSearch)(place.prefix, signal);
+  const matches = [];
   let searched = 0;
   const entry = key => h("li", { "data-id": key },
     h("a.entry", { href: address("keys", { ...place, key }), title: display(key), "aria-current": isSelected(key) && "true" },
-      icon("key"), h("span.mono", {}, highlight(display(key), text))));
+      icon("key"), h("span.mono", {}, label(key))));
   const show = (...state) => signal.aborted || render($("matches"),
-    h("div.bar", {}, h("span", {}, "Elsewhere in the name"), state), h("ul.deletion", {}, matches.map(entry)));
+    h("div.bar", {}, h("span", {}, title), state), h("ul.deletion", {}, matches.map(entry)));
 
   async function step() {
     const searchedMax = searched + STEP_KEYS, matchesMax = matches.length + STEP_MATCHES;
     let key;
     try {
       for (; searched < searchedMax && matches.length < matchesMax && (key = (await keys.next()).value); searched++)
-        if (!key.startsWith(place.prefix) && highlight(display(key), text)) matches.push(key);
-      show(h("span.faint", {}, `${matches.length} of ${key ? "the first " : ""}${counted(searched, "key")}`),
-        key && button("", "Search further", step));
+        if (label(key)) matches.push(key);
+      show(h("span.faint", {}, summary(matches.length, searched, key !== undefined)), key && button("", "Search further", step));
     } catch (failure) {
       show(failureNote(failure));
     }

@@ -25,7 +25,8 @@
 
 /* ---- The response */
 
-static void write_listed(struct json *out, const struct kv_result *result)
+/* With a delimiter, the items whose revision is 0 are prefixes that stand for deeper keys. */
+static void write_listed(struct json *out, const struct kv_op *op, const struct kv_result *result)
 {
     struct slice items = result->value;
     struct kv_item item;
@@ -33,8 +34,11 @@ static void write_listed(struct json *out, const struct kv_result *result)
 
     json_open(out, "kvs", '[');
     for (; kv_items_next(&items, &item); n++)
-        kv_write_item(out, &item, true, NULL);
+        if (item.revision != 0)
+            kv_write_item(out, &item, true, NULL);
     json_close(out, ']');
+    if (op->delimiter.size > 0)
+        kv_write_keys(out, "prefixes", "prefixes_b64", result->value, true);
     json_u64(out, "count", n);
     json_bool(out, "more", result->more);
 }
@@ -89,7 +93,7 @@ static void write_result(struct json *out, const struct kv_op *op, const struct 
         if (op->scope == SCOPE_KEY)
             write_item(out, op, result);
         else
-            write_listed(out, result);
+            write_listed(out, op, result);
         break;
     case KV_APPEND:
     case KV_POP:

@@ -13,6 +13,7 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/new_credentials.h>
+#include <holdfast/pattern.h>
 #include <holdfast/text.h>
 
 #include <cjson/cJSON.h>
@@ -38,6 +39,10 @@ enum {
     MEMBER_MAX,
     MEMBER_TO,
     MEMBER_TO_B64,
+    MEMBER_MATCH,
+    MEMBER_MATCH_B64,
+    MEMBER_DELIMITER,
+    MEMBER_DELIMITER_B64,
     MEMBERS
 };
 
@@ -60,6 +65,10 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_MAX] = { "max", JSON_INTEGER },
     [MEMBER_TO] = { "to", JSON_STRING },
     [MEMBER_TO_B64] = { "to_b64", JSON_BASE64 },
+    [MEMBER_MATCH] = { "match", JSON_STRING },
+    [MEMBER_MATCH_B64] = { "match_b64", JSON_BASE64 },
+    [MEMBER_DELIMITER] = { "delimiter", JSON_STRING },
+    [MEMBER_DELIMITER_B64] = { "delimiter_b64", JSON_BASE64 },
 };
 
 #define BIT(member) (1u << (member))
@@ -83,7 +92,8 @@ static const struct {
     { "add", KV_ADD, MEMBER_KEY,
       EITHER(MEMBER_KEY) | BIT(MEMBER_BY) | BIT(MEMBER_MIN) | BIT(MEMBER_MAX) | CONDITIONS |
           EXPIRY },
-    { "list", KV_GET, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | BIT(MEMBER_LIMIT) },
+    { "list", KV_GET, MEMBER_PREFIX,
+      EITHER(MEMBER_PREFIX) | BIT(MEMBER_LIMIT) | EITHER(MEMBER_MATCH) | EITHER(MEMBER_DELIMITER) },
     { "append", KV_APPEND, MEMBER_PREFIX, EITHER(MEMBER_PREFIX) | EITHER(MEMBER_VALUE) | EXPIRY },
     { "pop", KV_POP, MEMBER_PREFIX,
       EITHER(MEMBER_PREFIX) | EITHER(MEMBER_TO) | EITHER(MEMBER_VALUE) | EXPIRY },
@@ -222,6 +232,26 @@ static bool read_claim(struct reading *r, struct kv_op *op)
                        "%sneither of \"prefix\" and \"to\" may begin with the other", r->where);
 }
 
+/* Reads the members "match" and "delimiter" of a list. */
+static bool read_list_filters(struct reading *r, struct kv_op *op)
+{
+    bool has_match = has_either(r, MEMBER_MATCH), has_delimiter = has_either(r, MEMBER_DELIMITER);
+    if ((has_match && !read_either(r, MEMBER_MATCH, &op->match)) ||
+        (has_delimiter && !read_either(r, MEMBER_DELIMITER, &op->delimiter)))
+        return false;
+    if (has_match && !pattern_is_valid(op->match))
+        return problem_invalid(r->problem,
+                               "%smember \"match\" must be a pattern of 1 to %d bytes, such as "
+                               "services/*/health, in which each backslash is followed by the "
+                               "byte that it quotes",
+                               r->where, PATTERN_SIZE_MAX);
+    if (has_delimiter && (op->delimiter.size == 0 || op->delimiter.size > PATTERN_SIZE_MAX))
+        return problem_invalid(r->problem,
+                               "%smember \"delimiter\" must be 1 to %d bytes, such as /", r->where,
+                               PATTERN_SIZE_MAX);
+    return true;
+}
+
 bool batch_read_operation(const struct cJSON *element, const char *where, bool of_txn,
                           struct kv_op *op, struct problem *problem)
 {
@@ -265,7 +295,7 @@ bool batch_read_operation(const struct cJSON *element, const char *where, bool o
                                                      KEY_SIZE_MAX - APPEND_SUFFIX_SIZE))
         return false;
     return read_conditions(r, op) && read_number(r, op) && read_expiry(r, op) &&
-           (op->type != KV_POP || read_claim(r, op)) &&
+           (op->type != KV_POP || read_claim(r, op)) && read_list_filters(r, op) &&
            problem_check_key(problem, where, op->key, op->scope == SCOPE_PREFIX) &&
            problem_check_size(problem, where, "value", op->value.size, VALUE_SIZE_MAX);
 }

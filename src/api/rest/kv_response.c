@@ -58,16 +58,16 @@ void kv_write_item(struct json *out, const struct kv_item *item, bool with_value
     json_close(out, '}');
 }
 
-/* Writes some of the page's keys as the JSON array `name`: the keys that are text if `wants_text`
- * is true, and otherwise the binary keys.  Returns true if the page also has keys of the other
- * kind. */
-static bool write_key_array(struct json *out, const char *name, const struct kv_page *page,
+/* Writes some of the keys in `items` as the JSON array `name`: the keys that are text if
+ * `wants_text` is true, and otherwise the binary keys.  Returns true if `items` also has keys of
+ * the other kind. */
+static bool write_key_array(struct json *out, const char *name, struct slice items,
                             bool only_prefixes, bool wants_text)
 {
     struct kv_item item;
     bool has_others = false;
     json_open(out, name, '[');
-    for (size_t at = 0; kv_page_next(page, &at, &item);) {
+    while (kv_items_next(&items, &item)) {
         bool is_prefix = item.revision == 0;
         if (only_prefixes && !is_prefix)
             continue;
@@ -80,12 +80,12 @@ static bool write_key_array(struct json *out, const char *name, const struct kv_
     return has_others;
 }
 
-void kv_write_keys(struct json *out, const char *name, const char *name_b64,
-                   const struct kv_page *page, bool only_prefixes)
+void kv_write_keys(struct json *out, const char *name, const char *name_b64, struct slice items,
+                   bool only_prefixes)
 {
-    bool has_binary = write_key_array(out, name, page, only_prefixes, true);
+    bool has_binary = write_key_array(out, name, items, only_prefixes, true);
     if (has_binary)
-        write_key_array(out, name_b64, page, only_prefixes, false);
+        write_key_array(out, name_b64, items, only_prefixes, false);
 }
 
 /* Sends `item` as JSON or as the raw value, or sends 304 if the client already has it.  `ttl_ms`

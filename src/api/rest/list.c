@@ -52,7 +52,7 @@ static void on_listed(struct call *call)
                           item.lease != 0 ? &call->op.list.leases[i] : NULL);
     json_close(&out, ']');
     if (call->op.list.query.delimiter.size > 0)
-        kv_write_keys(&out, "prefixes", "prefixes_b64", &page->items, true);
+        kv_write_keys(&out, "prefixes", "prefixes_b64", kv_page_slice(&page->items), true);
     json_u64(&out, "count", page->n);
     json_bool(&out, "more", page->more);
     if (page->more)

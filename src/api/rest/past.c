@@ -63,7 +63,8 @@ enum {
 static uint64_t history_digest(const struct call *call)
 {
     const struct list_query query = { .prefix = call->parameters.prefix,
-                                      .start = call->parameters.key };
+                                      .start = call->parameters.key,
+                                      .match = call->parameters.match };
     return cursor_digest(~call->worker->api->identity.cluster, &query);
 }
 
@@ -121,19 +122,22 @@ static void on_history(struct call *call)
 void past_history(struct call *call)
 {
     const struct parameters *parameters = &call->parameters;
-    uint64_t given = parameters->given & (PARAM_KEY | PARAM_PREFIX);
+    bool has_key = (parameters->given & PARAM_KEY) != 0;
+    bool has_range = (parameters->given & (PARAM_PREFIX | PARAM_MATCH)) != 0;
     struct history_query query = { .key = parameters->key,
                                    .prefix = parameters->prefix,
+                                   .match = parameters->match,
                                    .keys_only = parameters->keys_only,
                                    .limit = parameters->limit,
                                    .examined_max = EXAMINED_BYTES_MAX };
     uint64_t revision = 0;
     struct problem problem;
-    if (given != PARAM_KEY && given != PARAM_PREFIX) {
+    if (has_key == has_range) {
         call_reject(call, ERR_BAD_REQUEST,
                     "GET /history?key=hello shows one key, GET /history?prefix=app/ all keys with "
                     "that prefix, GET /history?prefix= all keys",
-                    "the history needs either a key or a prefix");
+                    "the history needs either a key or a prefix; \"match\" may narrow or replace "
+                    "the prefix");
     } else if ((parameters->given & PARAM_CURSOR) &&
                !read_cursor(call, &revision, &query.before, &problem)) {
         call_fail(call, &problem);

@@ -19,6 +19,7 @@
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/pattern.h>
 #include <holdfast/progress.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_leases.h>
@@ -53,17 +54,15 @@ static void write_kv(struct export_writer *writer, const struct holdfast_kv *kv)
     export_write_item(writer, &item);
 }
 
-static int export_cluster(struct session *session, struct holdfast_bytes prefix,
+static int export_cluster(struct session *session, struct holdfast_range range,
                           struct export_writer *writer)
 {
-    struct holdfast_range range = HOLDFAST_RANGE_INIT;
     /* The cursor is copied out of its page, so that the page can be freed before the next one is
      * fetched. */
     struct blob *cursor = NULL;
     /* Turn off --output=json, which would print an error to standard output, where it would become
      * a line of the export. */
     session->flags.json = false;
-    range.prefix = prefix;
     do {
         struct holdfast_result *page = holdfast_list(session->db, &range, &session->call);
         bool is_first = cursor == NULL;
@@ -89,7 +88,7 @@ static int export_cluster(struct session *session, struct holdfast_bytes prefix,
 /* ---- from a backup */
 
 struct backup_export {
-    struct slice prefix;
+    struct slice prefix, match;
     struct export_writer *writer;
     uint64_t unknown_ttls; /* The number of exported keys whose lease has ended since. */
 };
@@ -98,7 +97,7 @@ static enum err write_state(void *arg, struct statemachine *sm, uint64_t revisio
 {
     struct backup_export *export = arg;
     struct export_writer *writer = export->writer;
-    struct list_query query = { .prefix = export->prefix };
+    struct list_query query = { .prefix = export->prefix, .match = export->match };
     struct blob *after = NULL;
     enum err err = OK;
     for (bool more = true; err == OK && more && end_page(writer);) {
@@ -128,10 +127,11 @@ static enum err write_state(void *arg, struct statemachine *sm, uint64_t revisio
     return err;
 }
 
-static int export_backup(const struct client_flags *flags, struct slice prefix,
+static int export_backup(const struct client_flags *flags, const struct holdfast_range *range,
                          struct export_writer *writer)
 {
-    struct backup_export export = { prefix, writer, 0 };
+    struct backup_export export = { slice_of(range->prefix.data, range->prefix.size),
+                                    slice_of(range->match.data, range->match.size), writer, 0 };
     struct backup_source source;
     enum err err = backup_source_open(flags->backup, flags->call.at, &source);
     if (err == OK)
@@ -154,15 +154,17 @@ int client_export(struct session *session, int argc, char **argv)
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     if (!client_range(flags, argc, argv, &range))
         return COMMAND_USAGE;
-    struct holdfast_bytes prefix = range.prefix;
-    if (prefix.size > KEY_SIZE_MAX)
+    if (range.prefix.size > KEY_SIZE_MAX)
         return usage_error("the prefix is longer than %d bytes", KEY_SIZE_MAX);
+    if (flags->match != NULL && !pattern_is_valid(slice_of(range.match.data, range.match.size)))
+        return usage_error("--match takes a pattern of 1 to %d bytes, in which each backslash is "
+                           "followed by the byte that it quotes",
+                           PATTERN_SIZE_MAX);
     struct export_writer writer = { .sums = checksums_new() };
-    int status = flags->backup != NULL
-                     ? export_backup(flags, slice_of(prefix.data, prefix.size), &writer)
-                     : export_cluster(session, prefix, &writer);
+    int status = flags->backup != NULL ? export_backup(flags, &range, &writer)
+                                       : export_cluster(session, range, &writer);
     progress_line_clear();
-    if (status == COMMAND_OK && writer.count == 0 && argc > 0)
+    if (status == COMMAND_OK && writer.count == 0 && argc > 0 && flags->match == NULL)
         fputs("holdfast: no key has this prefix; to write a file, run: holdfast export > FILE\n",
               stderr);
     checksums_free(writer.sums);

@@ -32,6 +32,24 @@ static bool takes_prefix(struct holdfast_op *op, char **word)
     return true;
 }
 
+/* Applies the option `name`=`text` to the list `op`.  Prints an error and returns false if the
+ * option is invalid. */
+static bool read_list_option(struct slice name, char *text, bool percent, struct holdfast_op *op,
+                             struct holdfast_op_extras *extras)
+{
+    op->extras = extras;
+    if (slice_equal(name, slice_text("match")))
+        return client_key(text, percent, &extras->match);
+    if (slice_equal(name, slice_text("delimiter")))
+        return client_key(text, percent, &extras->delimiter);
+    if (!slice_equal(name, slice_text("limit")))
+        return print_failure(
+            "unexpected \"%.100s\": a list may end with match=, delimiter= or limit=",
+            (const char *)name.data);
+    op->value = holdfast_text(text);
+    return true;
+}
+
 /* Applies an option that follows an operation, such as ttl=30s, to `op`.  Prints an error and
  * returns false if the option is invalid. */
 static bool read_option(char *word, bool percent, struct holdfast_op *op,
@@ -45,6 +63,8 @@ static bool read_option(char *word, bool percent, struct holdfast_op *op,
         op->extras = extras;
         return client_key(text, percent, &extras->to);
     }
+    if (op->type == HOLDFAST_OP_LIST)
+        return read_list_option(name, text, percent, op, extras);
     if (slice_equal(name, slice_text("ttl"))) {
         op->ttl_ms = HOLDFAST_TTL_KEEP;
         if (strcmp(text, "keep") == 0 ||

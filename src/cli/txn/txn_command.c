@@ -33,6 +33,14 @@ static void print_kv(const struct holdfast_kv *kv, bool percent)
     putchar('\n');
 }
 
+/* Prints what a list with a delimiter has returned in place of deeper keys. */
+static void print_prefix(struct holdfast_bytes prefix, bool percent)
+{
+    fputs("  ", stdout);
+    client_print_bytes(prefix, percent);
+    putchar('\n');
+}
+
 static void print_op(const struct holdfast_op_result *op, const struct holdfast_kv *kvs,
                      bool percent)
 {
@@ -75,7 +83,7 @@ static void print_op(const struct holdfast_op_result *op, const struct holdfast_
         printf(": deleted %" PRIu64 "\n", op->deleted);
         break;
     case HOLDFAST_OP_LIST:
-        printf(": %" PRIu32 "%s\n", op->n_kvs, op->more ? " and more" : "");
+        printf(": %" PRIu32 "%s\n", op->n_kvs + op->n_prefixes, op->more ? " and more" : "");
         for (uint32_t i = 0; i < op->n_kvs; i++)
             print_kv(&kvs[i], percent);
         break;
@@ -85,8 +93,11 @@ static void print_op(const struct holdfast_op_result *op, const struct holdfast_
 static void print_ops(const struct client_flags *flags, const struct holdfast_result *result)
 {
     const struct holdfast_kv *kvs = result->kvs;
+    const struct holdfast_bytes *prefixes = result->prefixes;
     for (size_t i = 0; i < result->n_ops; i++) {
         print_op(&result->ops[i], kvs, flags->percent);
+        for (uint32_t k = 0; k < result->ops[i].n_prefixes; k++)
+            print_prefix(*prefixes++, flags->percent);
         if (result->ops[i].n_kvs > 0)
             kvs += result->ops[i].n_kvs;
     }

@@ -17,6 +17,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/pattern.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
 
@@ -27,6 +28,7 @@ struct reading {
     const struct history_query *query;
     struct history_result *result;
     uint64_t *work;
+    const struct pattern *pattern; /* The compiled query->match, or NULL if that is empty. */
 };
 
 void history_result_clear(struct history_result *result)
@@ -90,6 +92,15 @@ static enum err follow_links(struct reading *reading)
 
 /* ---- the history of a prefix */
 
+static bool is_selected(struct reading *reading, struct slice key)
+{
+    uint64_t cost = 0;
+    bool selected = slice_has_prefix(key, reading->query->prefix) &&
+                    (reading->pattern == NULL || mvcc_matches(reading->pattern, key, &cost));
+    work_spend(reading->work, cost);
+    return selected;
+}
+
 static enum err visit(struct reading *reading, const struct walk *walk)
 {
     struct mvcc *mvcc = reading->mvcc;
@@ -99,7 +110,7 @@ static enum err visit(struct reading *reading, const struct walk *walk)
         return ERR_CORRUPT;
     work_spend(reading->work, WORK_CHANGE + walk->row.size / WORK_READ_BYTES);
     reading->result->examined_bytes += change_row_weight(&row);
-    if (!slice_has_prefix(row.key, reading->query->prefix))
+    if (!is_selected(reading, row.key))
         return OK;
     if (row.at.revision <= mvcc->compacted) {
         enum err err =
@@ -157,7 +168,8 @@ static enum err scan(struct reading *reading)
 enum err mvcc_history(struct mvcc *mvcc, const struct history_query *query,
                       struct history_result *result, uint64_t *work)
 {
-    struct reading reading = { mvcc, query, result, work };
+    struct pattern buf;
+    struct reading reading = { mvcc, query, result, work, mvcc_compile(query->match, &buf, work) };
     struct kv_position end = kv_view_at(mvcc->revision);
     if (result->before.revision == 0) {
         bool continues = query->before.revision != 0 && kv_position_before(query->before, end);

@@ -105,18 +105,13 @@ void list_result_end_with_more(struct list_result *result)
  * after the query's prefix.  Returns an empty slice if the key has no such delimiter. */
 static struct slice folder_of(const struct listing *listing, struct slice key)
 {
-    /* A search for a multi-byte delimiter may do a comparison at every byte of the key, so its cost
-     * grows with the key's length.  Searching this many bytes costs one unit of the listing's
-     * processor time budget (`listing->work`). */
-    enum { SEARCHED_BYTES_PER_UNIT = 4 };
     const struct list_query *query = listing->query;
     struct slice delimiter = query->delimiter;
     const char *bytes = key.data;
     size_t skip = query->prefix.size;
     if (delimiter.size == 0 || key.size <= skip || !slice_has_prefix(key, query->prefix))
         return slice_of(bytes, 0);
-    if (delimiter.size > 1)
-        work_spend(listing->work, WORK_ITEM + (key.size - skip) / SEARCHED_BYTES_PER_UNIT);
+    work_spend(listing->work, delimiter_search_work(delimiter, key.size - skip));
     const char *found = memmem(bytes + skip, key.size - skip, delimiter.data, delimiter.size);
     return slice_of(bytes, found != NULL ? (size_t)(found - bytes) + delimiter.size : 0);
 }
@@ -214,16 +209,35 @@ static enum err add_to_page(struct listing *listing, struct slice key, struct ve
     return has_waited_for_disk ? prefetch_values(listing, key) : OK;
 }
 
+/* Adds or counts a key.  If the query has a delimiter and the key lies in a folder such as "a/",
+ * adds the folder instead, and skips the folder's other keys. */
+static enum err add_entry(struct listing *listing, struct slice key, struct version *version)
+{
+    struct slice folder = folder_of(listing, key);
+    enum err err = OK;
+    if (listing->query->count_only)
+        listing->result->n++;
+    else if (folder.size > 0)
+        err = add_to_page(listing, folder, &(struct version){ .value = slice_text("") });
+    else
+        err = add_to_page(listing, key, version);
+    if (folder.size > 0 && !listing->result->complete)
+        skip_folder(listing, folder);
+    return err;
+}
+
+/* Adds a key unless the query's filter rejects it.  The filter sees keys and not folders, so a
+ * folder is listed only if the filter accepts one of its keys. */
 static enum err add_item(struct listing *listing, struct slice key, struct version *version)
 {
     const struct list_query *query = listing->query;
     enum list_choice choice = LIST_ADD;
     if (query->filter == NULL)
-        return add_to_page(listing, key, version);
+        return add_entry(listing, key, version);
     size_t mark = tables_mark(&listing->mvcc->tables);
     enum err err = query->filter(query->arg, key, version, &choice);
     if (err == OK && choice == LIST_ADD)
-        return add_to_page(listing, key, version);
+        return add_entry(listing, key, version);
     /* Free the copy of a large value that the filter may have read. */
     tables_release(&listing->mvcc->tables, mark);
     listing->result->complete = choice == LIST_STOP;
@@ -247,28 +261,11 @@ static enum err add_if_changed(struct listing *listing, struct slice key,
     return OK;
 }
 
-/* Adds or counts a key that exists at the listed revision.  If the query has a delimiter and the
- * key lies in a folder such as "a/", adds the folder instead, and skips the folder's other keys. */
-static enum err add_entry(struct listing *listing, struct slice key, struct version *version)
-{
-    struct slice folder = folder_of(listing, key);
-    enum err err = OK;
-    if (listing->query->count_only)
-        listing->result->n++;
-    else if (folder.size > 0)
-        err = add_item(listing, folder, &(struct version){ .value = slice_text("") });
-    else
-        err = add_item(listing, key, version);
-    if (folder.size > 0 && !listing->result->complete)
-        skip_folder(listing, folder);
-    return err;
-}
-
 static bool matches(struct listing *listing, struct slice key)
 {
-    uint64_t steps = 0;
-    bool is_match = pattern_matches(listing->pattern, key, &steps);
-    work_spend(listing->work, WORK_ITEM + steps / WORK_MATCH_STEPS);
+    uint64_t cost;
+    bool is_match = mvcc_matches(listing->pattern, key, &cost);
+    work_spend(listing->work, cost);
     return is_match;
 }
 
@@ -309,7 +306,7 @@ static enum err visit(struct listing *listing, const struct walk *walk)
         return OK;
     if (err != OK)
         return err == ERR_KEY_NOT_FOUND ? OK : err;
-    return add_entry(listing, walk->key, &version);
+    return add_item(listing, walk->key, &version);
 }
 
 /* ---- scanning the range */
@@ -349,9 +346,12 @@ static enum err count_many(struct listing *listing)
 /* A listing with a delimiter needs to find only one key in a folder such as "a/" to show that the
  * folder exists.  The listing merges two sequences: the current (live) keys and the deleted keys.
  * If the next key of both is in the same folder, try the live key first.  That may save examining a
- * long run of deleted keys. */
+ * long run of deleted keys.  A query with a filter does without this shortcut, because the filter
+ * may count its calls, and must see each key once and in order. */
 static enum err try_live_key_first(struct listing *listing)
 {
+    if (listing->query->filter != NULL)
+        return OK;
     struct slice folder = folder_of(listing, listing->deleted.key);
     bool is_in_folder =
         folder.size > 0 && !listing->live.ended && slice_has_prefix(listing->live.key, folder);

@@ -66,6 +66,11 @@ static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount
     work_spend(work, amount);
 }
 
+static inline uint64_t pattern_compile_work(const struct pattern *pattern)
+{
+    return WORK_LOOKUP * pattern->words;
+}
+
 /* Compiles the key pattern `match` into `buf`, and returns `buf`.  Returns NULL if `match` is
  * empty. */
 static inline const struct pattern *mvcc_compile(struct slice match, struct pattern *buf,
@@ -74,8 +79,26 @@ static inline const struct pattern *mvcc_compile(struct slice match, struct patt
     if (match.size == 0)
         return NULL;
     pattern_compile(buf, match);
-    work_spend(work, WORK_LOOKUP * buf->words);
+    work_spend(work, pattern_compile_work(buf));
     return buf;
+}
+
+/* Returns true if `key` matches `pattern`.  Sets *cost to the units of work that the test took,
+ * which are the same on every node. */
+static inline bool mvcc_matches(const struct pattern *pattern, struct slice key, uint64_t *cost)
+{
+    uint64_t steps = 0;
+    bool is_match = pattern_matches(pattern, key, &steps);
+    *cost = WORK_ITEM + steps / WORK_MATCH_STEPS;
+    return is_match;
+}
+
+/* Returns the cost of searching `size` bytes of a key for `delimiter`.  A search for one byte is
+ * negligible.  A search for a longer delimiter may do a comparison at every byte of the key. */
+static inline uint64_t delimiter_search_work(struct slice delimiter, size_t size)
+{
+    enum { SEARCHED_BYTES_PER_UNIT = 4 };
+    return delimiter.size > 1 ? WORK_ITEM + size / SEARCHED_BYTES_PER_UNIT : 0;
 }
 
 /* Subtracts from the time budget `*work` the cost of moving `walk` past its current key. */

@@ -196,7 +196,7 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     static const struct kv_op lease_keys = { .type = KV_DELETE, .scope = SCOPE_RANGE };
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
-    const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work };
+    const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work, NULL };
     /* A transaction may run in several passes.  The first pass evaluates the guards (the
      * conditions), and marks the operations that the guards skip as KV_SKIP.  Later passes run
      * neither the guards nor the skipped operations. */

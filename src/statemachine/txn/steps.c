@@ -28,6 +28,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
+#include <holdfast/pattern.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>
@@ -544,14 +545,53 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
     return err == OK ? count_read(step, run->n_hidden + value_work) : err;
 }
 
+/* The filter for a list with a pattern or a delimiter.  It tests the pattern itself, instead of
+ * leaving that to mvcc_list, so that the keys that do not match count toward the read limit too. */
+static enum err on_searched_key(const void *arg, struct slice key, struct version *version,
+                                enum list_choice *choice)
+{
+    const struct step *step = arg;
+    uint64_t match_work = 0, delimiter_work = 0;
+    if (step->pattern != NULL && !mvcc_matches(step->pattern, key, &match_work))
+        *choice = LIST_SKIP;
+    work_spend(step->work, match_work);
+    /* The key is searched for the delimiter, and a seek then skips the rest of its folder. */
+    if (*choice == LIST_ADD && step->op->delimiter.size > 0)
+        delimiter_work = delimiter_search_work(step->op->delimiter, key.size) + WORK_LOOKUP +
+                         key_extra_work(key);
+    enum err err = count_read(step, match_work + delimiter_work);
+    return err == OK ? on_listed_key(arg, key, version, choice) : err;
+}
+
+/* Like list_filtered, for a list with a pattern or a delimiter. */
+static enum err list_searched(const struct step *step, struct list_query query)
+{
+    const struct kv_op *op = step->op;
+    unsigned char bounds[PATTERN_BOUNDS_SIZE];
+    struct pattern pattern;
+    struct step searching = *step;
+    searching.pattern = mvcc_compile(op->match, &pattern, step->work);
+    if (searching.pattern != NULL)
+        pattern_narrow(op->match, bounds, &query.start, &query.end);
+    query.delimiter = op->delimiter;
+    /* The pattern is compiled again after each pause.  Nodes pause at different keys, so only the
+     * first compilation may count toward the read limit. */
+    bool counts_compilation = searching.pattern != NULL && !step->run->in_range;
+    enum err err = counts_compilation ? count_read(step, pattern_compile_work(&pattern)) : OK;
+    return err == OK ? list_filtered(&searching, query, on_searched_key) : err;
+}
+
 static enum err get_range(const struct step *step)
 {
     struct program_run *run = step->run;
-    struct list_query query = list_query_of(step->op);
+    const struct kv_op *op = step->op;
+    struct list_query query = list_query_of(op);
     size_t size = run->values.size;
-    query.limit = (uint32_t)step->op->number;
+    query.limit = (uint32_t)op->number;
     query.value_max = returned_bytes_max(run->cost);
-    enum err err = list_filtered(step, query, on_listed_key);
+    bool searches = kv_op_is_list(op) && (op->match.size > 0 || op->delimiter.size > 0);
+    enum err err =
+        searches ? list_searched(step, query) : list_filtered(step, query, on_listed_key);
     if (err != OK || run->in_range)
         return err;
     if (returns_too_much(run->cost, size + run->page.items.size))

@@ -14,6 +14,7 @@
 #include <holdfast/command_program.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
+#include <holdfast/pattern.h>
 
 /* One operation, `op`, together with the transaction that it belongs to. */
 struct step {
@@ -25,6 +26,8 @@ struct step {
      * `type` are zero. */
     struct kv_result *result;
     uint64_t *work;
+    /* The compiled op->match while a list is scanning its keys.  Otherwise NULL. */
+    const struct pattern *pattern;
 };
 
 /* A transaction makes a planning pass over its operations before it changes anything.  This

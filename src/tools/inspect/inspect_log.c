@@ -61,7 +61,7 @@ static void write_keys(FILE *out, const struct kv_op *op)
     if (op->scope == SCOPE_RANGE)
         fputs("..", out);
     else if (op->to.size > 0)
-        fputs(" to ", out);
+        fputs(kv_op_is_list(op) ? " delimiter " : " to ", out);
     if (op->end.size > 0)
         text_quote(out, op->end, PREVIEW_MAX);
 }
@@ -99,7 +99,10 @@ static void write_op(FILE *out, const struct kv_op *op)
         fprintf(out, " min %" PRId64, op->min);
     if (op->has_max)
         fprintf(out, " max %" PRId64, op->max);
-    if (op->type == KV_SET || op->value.size > 0) {
+    if (kv_op_is_list(op) && op->match.size > 0) {
+        fputs(" match ", out);
+        text_quote(out, op->match, PREVIEW_MAX);
+    } else if (op->type == KV_SET || op->value.size > 0) {
         fprintf(out, " = %s ", SIZE_TEXT(op->value.size));
         text_quote(out, op->value, PREVIEW_MAX);
     }
@@ -150,8 +153,10 @@ static void write_op_json(struct json *json, const struct kv_op *op)
         json_u64(json, "revision", op->as_of);
     if (op->type == KV_REVERT && op->revision != 0)
         json_u64(json, "if_unchanged_since", op->revision);
-    if (op->scope == SCOPE_RANGE || op->to.size > 0)
-        json_bytes(json, op->type == KV_POP ? "to" : "end", op->end);
+    if (op->scope == SCOPE_RANGE)
+        json_bytes(json, "end", op->end);
+    else if (op->to.size > 0)
+        json_bytes(json, kv_op_is_list(op) ? "delimiter" : "to", op->to);
     if (op->type == KV_GUARD || op->type == KV_SKIP)
         json_u64(json, "skip", op->skip);
     if (op->aspect != 0) {
@@ -161,7 +166,7 @@ static void write_op_json(struct json *json, const struct kv_op *op)
             write_signed(json, "number", op->number);
     }
     if (op->type == KV_SET || op->aspect == ASPECT_VALUE || op->value.size > 0)
-        json_bytes(json, "value", op->value);
+        json_bytes(json, kv_op_is_list(op) ? "match" : "value", op->value);
     if (op->keep_value)
         json_bool(json, "keep_value", true);
     if (op->keep_lease)

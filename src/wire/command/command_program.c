@@ -16,6 +16,7 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
+#include <holdfast/pattern.h>
 
 #include <stdlib.h>
 
@@ -79,8 +80,10 @@ static unsigned fields_allowed(const struct kv_op *op)
     case KV_DELETE:
         return keys | condition;
     case KV_GET:
-        return keys | (op->deferrable ? FIELD_DEFERRABLE | FIELD_AS_OF
-                                      : condition | flag_if(!is_one_key, FIELD_NUMBER));
+        /* A list has its `delimiter` in the field of `end`, and its `match` in that of `value`. */
+        return keys | flag_if(kv_op_is_list(op), FIELD_END | FIELD_VALUE) |
+               (op->deferrable ? FIELD_DEFERRABLE | FIELD_AS_OF
+                               : condition | flag_if(!is_one_key, FIELD_NUMBER));
     case KV_GUARD:
         return keys | FIELD_COMPARISON | FIELD_SKIP |
                flag_if(!is_one_key && op->aspect != ASPECT_COUNT, FIELD_HOLDS_IF_EMPTY) |
@@ -121,6 +124,12 @@ static bool queue_op_valid(const struct kv_op *op)
                                 !kv_op_overlaps_claims(op));
 }
 
+static bool list_valid(const struct kv_op *op)
+{
+    return op->delimiter.size <= PATTERN_SIZE_MAX &&
+           (op->match.size == 0 || pattern_is_valid(op->match));
+}
+
 /* Returns true if `op` is a valid operation.  `fields` must be command_op_fields(op).  The command
  * has `n` operations in all, and `n_following` of them come after `op`. */
 static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t n_following, uint32_t n)
@@ -134,6 +143,8 @@ static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t n_followi
     if (op->type == KV_GUARD && !comparison_valid(op))
         return false;
     if ((op->type == KV_APPEND || op->type == KV_POP) && !queue_op_valid(op))
+        return false;
+    if (kv_op_is_list(op) && !list_valid(op))
         return false;
     if (op->type == KV_REVERT && (n > 1 || op->as_of == 0))
         return false;

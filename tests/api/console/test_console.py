@@ -205,6 +205,9 @@ class Keys(Page, SharedCluster):
         self.see_all("#list td:nth-child(2)", ["2 keys", f"{len(value)} B", "1 key"])
         browser.fill("#find-key", "/config/host")
         self.see_all("#matches .mono", ["/config/db/host"])
+        for pattern, keys in ("/config/*/*ool", ["db/pool", "web/ThreadPool"]), ("**/d*/", ["db/host", "db/pool"]), ("/config/*", ["name"]):
+            browser.fill("#find-key", pattern)
+            self.see_all("#matches .mono", [f"/config/{key}" for key in keys])
         browser.fill("#find-key", "pool")
         self.see_all("#matches .mono", ["/config/db/pool", "/config/web/ThreadPool"])
         browser.press("#matches a", "db")
@@ -610,6 +613,9 @@ class Tokens(Page):
         self.see("#list [data-id='app/']", "1 key")
         browser.fill("#find-key", "e")
         self.see_all("#matches .mono", ["app/billing/rate", "shared/motd", "single"])
+        for pattern, keys in ("s**", ["shared/motd", "single"]), ("*/*/rate", ["app/billing/rate"]):
+            browser.fill("#find-key", pattern)
+            self.see_all("#matches .mono", keys)
         browser.press("#views a", "Usage")
         self.see("#usage-total", "4 keys that you may read")
         self.see_all("#usage .mono, #usage button", ["app/billing/rate", "Delete", "shared/motd", "single", "m1"])

@@ -73,6 +73,25 @@ class LevelsAndPatterns(SharedCluster):
         self.assertEqual(self.db.count("app/", match="services/**"), 0)
         self.assertEqual(self.db.list("app/", delimiter="/", match="**/health").prefixes, ["app/web/"])
 
+    def test_a_list_in_a_batch_is_like_any_other(self):
+        for filters in {"delimiter": "/"}, {"match": "**/h*"}, {"delimiter": "/", "match": "**/health"}, {"match": "services/**"}:
+            wanted = self.db.list("app/", **filters)
+            for write in [], [holdfast.op.put("logged", "")]:
+                found = self.db.batch([holdfast.op.list("app/", **filters), *write]).results[0].items
+                self.assertEqual((found, found.prefixes), (wanted, wanted.prefixes), filters)
+        self.assertEqual(self.command("batch", "list", "app/", "delimiter=/", "limit=2", "list", "s", "match=**/port", "delimiter=/").splitlines()[:-1],
+                         ["list app/: 2 and more", "  app/a\tv", "  app/db/", "list s: 1", "  services/"])
+
+    def test_a_history_and_an_export_take_a_pattern(self):
+        self.assertEqual([change.key for change in self.db.history(match="services/**/health", limit=2)],
+                         ["services/b/c/health", "services/a/health"])
+        self.get("/history", 400, key="app/a", match="*")
+        self.get("/history", 400, prefix="app/", match="**", cursor=self.get("/history", prefix="app/", limit=1)["cursor"])
+        backup = os.path.join(self.cluster.directory, "backup")
+        self.command("backup", backup)
+        for exported in self.command("export", "--match=services/**/port"), run("export", "--match=services/**/port", f"--backup={backup}", check=True).stdout:
+            self.assertEqual([json.loads(line).get("key") for line in exported.splitlines()], ["services/a/port", None])
+
     def test_invalid_requests_are_refused(self):
         cursor = self.get(prefix="app/", limit=1)["cursor"]
         for query in ({"delimiter": ""}, {"match": ""}, {"match": "a\\"}, {"key": "app/a", "match": "*"},

@@ -187,6 +187,17 @@ static void lists_in_a_program(struct draw *draw, struct request *request)
     draw_logging(draw, request);
 }
 
+static void searching_lists_in_a_program(struct draw *draw, struct request *request)
+{
+    struct kv_op list = { KV_GET, SCOPE_PREFIX, ALL_KEYS, .number = PAGE_KEYS_MAX };
+    if (draw_flag(draw, "has_pattern"))
+        list.match = draw_pattern(draw);
+    else
+        list.delimiter = draw_delimiter(draw);
+    request_repeat(request, list, 3);
+    draw_logging(draw, request);
+}
+
 static void appends(struct draw *draw, struct request *request)
 {
     const struct kv_op append = { KV_APPEND, SCOPE_PREFIX, .key = slice_text("queue/") };
@@ -312,6 +323,8 @@ static void history(struct draw *draw, struct request *request)
         query->key = dataset_key(draw->data, draw->copy);
     else
         query->prefix = scope == EVERY_KEY ? ALL_KEYS : slice_text(EMPTY_PREFIX);
+    if (scope == EVERY_KEY && draw_flag(draw, "has_pattern"))
+        query->match = draw_pattern(draw);
 }
 
 static void revision_of_a_time(struct draw *draw, struct request *request)
@@ -608,6 +621,8 @@ const struct request_kind REQUEST_KINDS[] = {
       .misses_keys = true },
     { "comparisons of all keys", .build = comparisons_of_all_keys, .may_fail = ERR_NO_INTEGER },
     { "lists in a program", .build = lists_in_a_program, .may_fail = ERR_TOO_LARGE },
+    { "searching lists in a program", .build = searching_lists_in_a_program,
+      .may_fail = ERR_TOO_LARGE },
     { "puts that are rolled back", .build = puts_that_are_rolled_back,
       .may_fail = ERR_CONDITION_FAILED },
     { "trials", .build = trials, .misses_keys = true, .may_fail = ERR_CONDITION_FAILED },

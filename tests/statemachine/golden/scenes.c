@@ -655,6 +655,31 @@ static void queues(void)
     }
 }
 
+/* Lists with patterns and delimiters: after any other step, and then many in one program.  The
+ * keys that do not match count as work too. */
+static void searching_lists(void)
+{
+    static const char *const patterns[] = { "", "*", "a/*", "**1*", "*/0**" };
+    static const char *const delimiters[] = { "", "/", "1", "00" };
+    struct kv_op list = { .type = KV_GET, .scope = SCOPE_PREFIX };
+    for (int i = 0; i < 500; i++) {
+        list.key = any_prefix();
+        list.match = slice_text(patterns[below(5)]);
+        list.delimiter = slice_text(delimiters[below(4)]);
+        list.number = PICK(1, 3, 1000);
+        ops[0] = any_step();
+        ops[1] = list;
+        run_command(command_encode_program(ops, 2));
+    }
+    list = (struct kv_op){ KV_GET, SCOPE_PREFIX, slice_text("k"), .number = 1000 };
+    put_many("k", 0, 40, 100, 0);
+    for (uint32_t n = 1; n <= PROGRAM_RANGES_MAX; n += 3) {
+        list.match = slice_text(n % 2 == 0 ? "**none" : "");
+        list.delimiter = slice_text(n % 2 == 0 ? "" : "03");
+        run_repeated(list, n);
+    }
+}
+
 static void long_programs(void)
 {
     struct kv_op append = { .type = KV_APPEND, .scope = SCOPE_PREFIX, .key = slice_text("k") };
@@ -770,5 +795,6 @@ const struct scene scenes[] = {
     { "times to live", times_to_live, 2, false },
     { "overdrafts", overdrafts, 2, true },
     { "attempts", attempts, 2, false },
+    { "searching lists", searching_lists, 2, false },
 };
 const int n_scenes = sizeof scenes / sizeof *scenes;

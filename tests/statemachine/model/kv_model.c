@@ -521,8 +521,9 @@ static enum err run_get(struct run *run, const struct kv_op *op, const struct kv
         result->view = op->as_of != 0 ? kv_view_at(op->as_of) : run->now;
         return OK;
     }
-    struct list_query query = { .end = op->end, .limit = (uint32_t)op->number };
+    struct list_query query = { .match = op->match, .limit = (uint32_t)op->number };
     struct list_result list = { 0 };
+    *(op->scope == SCOPE_PREFIX ? &query.delimiter : &query.end) = op->end;
     *(op->scope == SCOPE_PREFIX ? &query.prefix : &query.start) = op->key;
     if (op->scope != SCOPE_KEY)
         list = model_list(run->model, run->now, &query);

@@ -169,6 +169,8 @@ static void choose_set(struct kv_random *random, const struct model *model, stru
 
 static void choose_get(struct kv_random *random, const struct model *model, struct kv_op *op)
 {
+    static const char *const patterns[] = { "*", "a**", "**a", "**/*", "*\\a*", "**\xff**" };
+    static const char *const delimiters[] = { "/", "a", "\xff", "aa" };
     op->deferrable = random_one_in(random, 2);
     if (random_one_in(random, 2))
         choose_range(random, op);
@@ -176,6 +178,10 @@ static void choose_get(struct kv_random *random, const struct model *model, stru
         op->as_of = random_revision(random, model);
     if (!op->deferrable && op->scope != SCOPE_KEY)
         op->number = random_one_in(random, 4) ? PAGE_KEYS_MAX : 1 + random_below(random, 5);
+    if (kv_op_is_list(op) && random_one_in(random, 2))
+        op->match = slice_text(PICK(random, patterns));
+    if (kv_op_is_list(op) && random_one_in(random, 2))
+        op->delimiter = slice_text(PICK(random, delimiters));
 }
 
 static void choose_guard(struct kv_random *random, const struct model *model, struct kv_op *op)
