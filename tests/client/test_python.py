@@ -2,6 +2,7 @@
 """The Python client, blocking and with asyncio, against real nodes."""
 import asyncio
 import contextlib
+import datetime
 import glob
 import math
 import os
@@ -73,6 +74,10 @@ class Requests(SharedCluster):
         self.assertEqual(self.db.request("POST", "/leases", {"ttl": "1h1m1.5s"})["ttl_ms"], 3_661_500)
         self.db.request("PUT", "/kv/go", {"value": ""}, ttl="1.5h", timeout="1m30s")
         self.assertEqual(self.db.list("go", at="0m0.0s")[0].ttl, 5400)
+        for ttl in 3960, "1.1h", "1h6m", datetime.timedelta(minutes=66):
+            self.assertTrue(self.db.touch("go", ttl))
+            self.assertEqual(self.db.list("go")[0].ttl, 3960)
+        self.assertRaisesRegex(ValueError, "invalid duration", self.db.touch, "go", "30")
 
     def test_reads_in_a_batch_or_transaction_need_no_log_entry(self):
         db, entries = self.db, lambda: self.cluster.wait_leader().status()["log_last_index"]

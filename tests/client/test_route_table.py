@@ -26,7 +26,7 @@ PYTHON_CALLS = {
     "touch": {"key": "a", "ttl": 1, "if_revision": 1},
     "delete": {"key": "a", "if_revision": 1}, "delete_prefix": {"prefix": "a"}, "delete_all": {}, "add": {"key": "a"},
     "list": {"prefix": "a", "start": "a", "end": "b", "limit": 1, "reverse": True, "keys_only": True, "revision": 1, "at": 1,
-             "delimiter": "/", "match": "*"},
+             "delimiter": "/", "match": "*", "min_revision": 1, "max_stale": "1s"},
     "count": {"prefix": "a", "start": "a", "end": "b", "at": 1, "delimiter": "/", "match": "*"},
     "history": {"key": "a", "prefix": "a", "limit": 1, "keys_only": True, "match": "*"},
     "revert": {"key": "a", "to": 1}, "compact": {"to": 1}, "batch": {"operations": [PUT]}, "txn": {"then": [PUT]},

@@ -7,7 +7,7 @@ from typing import Any, Callable, Concatenate, Coroutine, ParamSpec, TypeVar
 from ._client import AsyncClient, BaseClient
 from ._io import BlockingIo, run
 from ._lease import AsyncLease, AsyncLock
-from ._values import Change
+from ._values import Change, Duration
 from ._watch import AsyncWatch
 
 P = ParamSpec("P")
@@ -38,7 +38,7 @@ class Watch:
             raise StopIteration
         return change
 
-    def next(self, timeout: float | None = None) -> Change | None:
+    def next(self, timeout: Duration | None = None) -> Change | None:
         """The next change; None after `timeout` seconds, or if the watch or client is closed."""
         return run(self._watch.next(timeout))
 
@@ -73,7 +73,7 @@ class Lease:
         """Raises LeaseLost unless it is held."""
         self._lease.check()
 
-    def wait_lost(self, timeout: float | None = None) -> bool:
+    def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Waits until it is no longer held. False: it still is after `timeout` seconds."""
         return run(self._lease.wait_lost(timeout))
 

@@ -13,10 +13,10 @@ from ._io import AsyncIo, Io, now
 from ._lease import AsyncLease, AsyncLock
 from ._nodes import Nodes
 from ._tls import new_context
-from ._values import (Consistency, Data, Item, Json, Listing, PastChange, Result, Reverted, Ttl,
-                      TxnResult, When, changed_prefix, check_deleted_prefix, duration, member,
-                      read_item, read_past_change, read_prefixes, read_reverted, read_txn, to_bytes,
-                      ttl_text, when_text)
+from ._values import (Consistency, Data, Duration, Item, Json, Listing, PastChange, Result, Reverted,
+                      Ttl, TxnResult, When, changed_prefix, check_deleted_prefix, duration, member,
+                      read_item, read_past_change, read_prefixes, read_reverted, read_txn, seconds,
+                      to_bytes, ttl_text, when_text)
 from ._watch import AsyncWatch
 
 _PAGE_KEYS_MAX = 1000
@@ -31,7 +31,7 @@ class BaseClient:
 
     def __init__(self, endpoints: str | Sequence[str] | None = None, *, token: str | None = None,
                  cacert: str | None = None, cert: str | None = None, key: str | None = None,
-                 timeout: float = 10.0, follow_leader: bool = True,
+                 timeout: Duration = 10.0, follow_leader: bool = True,
                  insecure_token: bool = False) -> None:
         """Connects on first use. Defaults come from the same variables as for holdfast(1).
 
@@ -54,7 +54,7 @@ class BaseClient:
             endpoints = _setting("ENDPOINTS") or "localhost:8001,8002,8003"
         nodes = Nodes(endpoints, "https" if tls else "http", bool(token) and not insecure_token)
         self._callers = {
-            this_process(): Caller(self._io(), nodes, tls, token, timeout, follow_leader)}
+            this_process(): Caller(self._io(), nodes, tls, token, seconds(timeout), follow_leader)}
 
     @property
     def _caller(self) -> Caller:
@@ -82,7 +82,8 @@ class BaseClient:
         return True
 
     async def _run(self, path: str, body: Json, operations: list[Json],
-                   key: str | None, wait: float = 0.0) -> TxnResult:
+                   key: str | None, wait: Duration = 0.0) -> TxnResult:
+        wait = seconds(wait)
         if not 0 <= wait <= WAIT_MAX_S:
             raise ValueError(f"one request can wait for 0 to {WAIT_MAX_S:.0f} seconds")
         for operation in operations:
@@ -92,7 +93,7 @@ class BaseClient:
         request = Request("POST", path, {}, body, keyed=keyed, key=key, wait=wait, sends_wait=True)
         return read_txn(await self._caller.call(request))
 
-    async def _run_one(self, operation: Json, key: str | None, wait: float = 0.0) -> Result:
+    async def _run_one(self, operation: Json, key: str | None, wait: Duration = 0.0) -> Result:
         body = {"operations": [operation]}
         return (await self._run("/batch", body, [operation], key, wait)).results[0]
 
@@ -110,7 +111,7 @@ class AsyncClient(BaseClient):
 
     async def get(self, key: Data, *, revision: int | None = None, at: When | None = None,
                   consistency: Consistency | None = None, min_revision: int | None = None,
-                  max_stale: float | None = None) -> Item | None:
+                  max_stale: Duration | None = None) -> Item | None:
         """The key as it is, or as it was at `revision` or `at`; None if it is absent."""
         query = {"key": to_bytes(key), "revision": revision, "consistency": consistency,
                  "min_revision": min_revision, "max_stale": duration(max_stale), "at": when_text(at)}
@@ -132,7 +133,7 @@ class AsyncClient(BaseClient):
         response = await self._write("PUT", "/kv", query, to_bytes(value), idempotency_key)
         return int(response["revision"])
 
-    async def touch(self, key: Data, ttl: float, *, if_revision: int | None = None,
+    async def touch(self, key: Data, ttl: Duration, *, if_revision: int | None = None,
                     idempotency_key: str | None = None) -> bool:
         """Lets a key expire `ttl` seconds from now, and keeps its value. False: it was absent."""
         query = {"key": key, "ttl": duration(ttl), "if_revision": if_revision}
@@ -161,20 +162,21 @@ class AsyncClient(BaseClient):
         operation = op.add(key, by, min=min, max=max, ttl=ttl, lease=lease)
         return int((await self._run_one(operation, idempotency_key)).text)
 
-    async def append(self, prefix: Data, value: Data, *, ttl: float | None = None,
+    async def append(self, prefix: Data, value: Data, *, ttl: Duration | None = None,
                      lease: str | None = None, idempotency_key: str | None = None) -> str:
         """Creates the next key of a queue, and returns its name."""
         operation = op.append(prefix, value, ttl=ttl, lease=lease)
         return (await self._run_one(operation, idempotency_key)).key
 
     async def pop(self, prefix: Data, *, to: Data | None = None, value: Data | None = None,
-                  ttl: float | None = None, lease: str | None = None, wait: float = 0.0,
+                  ttl: Duration | None = None, lease: str | None = None, wait: Duration = 0.0,
                   idempotency_key: str | None = None) -> Result | None:
         """Deletes or claims the first key of a queue; None if there is none. See `op.pop`.
 
         wait: seconds to wait for a key; `math.inf` for no limit. At most 600 with `idempotency_key`.
         """
         operation = op.pop(prefix, to=to, value=value, ttl=ttl, lease=lease)
+        wait = seconds(wait)
         wait_end = now() + wait
         # An empty pop changes nothing, so a long wait can be split into several requests.
         while wait > WAIT_MAX_S and idempotency_key is None:
@@ -189,7 +191,8 @@ class AsyncClient(BaseClient):
                    end: Data | None = None, limit: int | None = None, reverse: bool = False,
                    keys_only: bool = False, revision: int | None = None, at: When | None = None,
                    consistency: Consistency | None = None, delimiter: Data | None = None,
-                   match: Data | None = None) -> Listing:
+                   match: Data | None = None, min_revision: int | None = None,
+                   max_stale: Duration | None = None) -> Listing:
         """The keys of a range at one revision, from as many pages as it takes.
 
         delimiter: lists one level; deeper keys become `prefixes`, which count against `limit`.
@@ -198,6 +201,7 @@ class AsyncClient(BaseClient):
         query: Json = {"prefix": prefix, "start": start, "end": end, "keys_only": keys_only,
                        "order": "desc" if reverse else None, "revision": revision,
                        "at": when_text(at), "consistency": consistency,
+                       "min_revision": min_revision, "max_stale": duration(max_stale),
                        "delimiter": delimiter, "match": match}
         items = Listing(more=True)
         while items.more and (count := len(items) + len(items.prefixes)) != limit:
@@ -258,7 +262,7 @@ class AsyncClient(BaseClient):
         body = {"to": when_text(to), "dry_run": dry_run}
         return int((await self._caller.call(Request("POST", "/compact", {}, body)))["to"])
 
-    async def batch(self, operations: Iterable[Json], *, wait: float = 0.0,
+    async def batch(self, operations: Iterable[Json], *, wait: Duration = 0.0,
                     idempotency_key: str | None = None) -> TxnResult:
         """Applies operations of `holdfast.op` in order, all or none.
 
@@ -268,7 +272,7 @@ class AsyncClient(BaseClient):
         return await self._run("/batch", body, body["operations"], idempotency_key, wait)
 
     async def txn(self, when: Iterable[Json] = (), then: Iterable[Json] = (),
-                  otherwise: Iterable[Json] = (), *, wait: float = 0.0,
+                  otherwise: Iterable[Json] = (), *, wait: Duration = 0.0,
                   idempotency_key: str | None = None) -> TxnResult:
         """Atomically applies `then` if all comparisons of `when` hold, else `otherwise`.
 
@@ -277,12 +281,12 @@ class AsyncClient(BaseClient):
         body = {"if": [*when], "then": [*then], "else": [*otherwise]}
         return await self._run("/txn", body, body["then"] + body["else"], idempotency_key, wait)
 
-    async def defrag(self, *, wait: float = 3600.0) -> Any:
+    async def defrag(self, *, wait: Duration = 3600.0) -> Any:
         """Shrinks the files of one node; returns its `name`, `bytes_before` and `bytes_after`.
 
         To choose the node, make it the only endpoint of a client with `follow_leader=False`.
         """
-        return await self._caller.call(Request("POST", "/defrag", wait=wait, no_retry=True))
+        return await self._caller.call(Request("POST", "/defrag", wait=seconds(wait), no_retry=True))
 
     async def backup_verified(self) -> None:
         """Reports that a backup was verified and stored. The cluster records the time."""
@@ -295,7 +299,7 @@ class AsyncClient(BaseClient):
 
     def watch(self, prefix: Data | None = None, *, key: Data | None = None,
               start: Data | None = None, end: Data | None = None, from_revision: int | None = None,
-              initial: bool = False, previous: bool = False, heartbeat: float = 3.0,
+              initial: bool = False, previous: bool = False, heartbeat: Duration = 3.0,
               match: Data | None = None) -> AsyncWatch:
         """The changes of a prefix, a key or a range. `initial`: first the keys that exist.
 
@@ -303,16 +307,17 @@ class AsyncClient(BaseClient):
         """
         query = {"prefix": prefix, "key": key, "start": start, "end": end, "previous": previous,
                  "match": match}
-        return AsyncWatch(self._caller, query, from_revision, initial, heartbeat)
+        return AsyncWatch(self._caller, query, from_revision, initial, seconds(heartbeat))
 
-    def lease(self, ttl: float = 15.0) -> AsyncLease:
+    def lease(self, ttl: Duration = 15.0) -> AsyncLease:
         """A lease for a with block. Pass its `id` to `put`."""
-        return AsyncLease(self._caller, ttl)
+        return AsyncLease(self._caller, seconds(ttl))
 
-    def lock(self, name: str, value: Data = "", *, ttl: float = 15.0,
-             wait: float | None = None, limit: int = 1) -> AsyncLock:
+    def lock(self, name: str, value: Data = "", *, ttl: Duration = 15.0,
+             wait: Duration | None = None, limit: int = 1) -> AsyncLock:
         """A lock for a with block, which raises Locked after `wait` seconds. None: no limit.
 
         limit: how many clients may hold the lock together. All must pass the same number.
         """
-        return AsyncLock(self._caller, name, value, ttl, wait, limit)
+        return AsyncLock(self._caller, name, value, seconds(ttl),
+                         None if wait is None else seconds(wait), limit)

@@ -13,7 +13,7 @@ from typing import TypeVar
 from ._caller import WAIT_MAX_S, WAIT_MIN_S, Caller, Request
 from ._errors import Error, LeaseLost, Locked, Unavailable
 from ._io import now
-from ._values import Data, duration, member, read_key
+from ._values import Data, Duration, duration, member, read_key, seconds
 
 _RENEWALS = 3  # in each time to live
 _LOCK_RENEW_MAX_S = 1.0
@@ -56,9 +56,9 @@ class AsyncLease:
                              "message": "the lease has ended, was not renewed in time, "
                                         "has lost the key of its lock, or belongs to the parent process"})
 
-    async def wait_lost(self, timeout: float | None = None) -> bool:
+    async def wait_lost(self, timeout: Duration | None = None) -> bool:
         """Waits until it is no longer held. False: it still is after `timeout` seconds."""
-        deadline = math.inf if timeout is None else now() + timeout
+        deadline = math.inf if timeout is None else now() + seconds(timeout)
         while self.held and now() < deadline:
             await self._ended.wait_until(min(deadline, self._renewed + self.ttl))
         return not self.held

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import base64
 import math
+import re
 from dataclasses import dataclass
 from datetime import datetime, timedelta, timezone
 from typing import Any, Iterable, Literal, Union
@@ -11,7 +12,11 @@ Json = dict[str, Any]
 Data = Union[str, bytes]
 Consistency = Literal["linearizable", "lease", "stale"]
 When = Union[int, str, datetime, timedelta]  # a revision; "15m" or "now"; a time; an age
-Ttl = Union[float, Literal["keep"], None]
+Duration = Union[float, str, timedelta]  # seconds, or text such as "30s" or "1h30m"
+Ttl = Union[Duration, None]  # also "keep"
+
+_UNIT_S = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_DURATION_PART = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|ms|s|m|h|d)")
 
 
 def to_bytes(data: Data) -> bytes:
@@ -54,19 +59,30 @@ def check_deleted_prefix(operation: Json) -> None:
         raise ValueError("the prefix is empty, so a pop would take any key in the store")
 
 
-def duration(seconds: float | None) -> str | None:
-    return None if seconds is None else f"{math.ceil(seconds * 1000)}ms"
+def seconds(time: Duration) -> float:
+    if isinstance(time, timedelta):
+        return time.total_seconds()
+    if not isinstance(time, str):
+        return time
+    if not time or _DURATION_PART.sub("", time):
+        raise ValueError(f'invalid duration {time!r}; give seconds, or text such as "30s" or "1h30m"')
+    return sum(float(number) * _UNIT_S[unit] for number, unit in _DURATION_PART.findall(time))
+
+
+def duration(time: Duration | None) -> str | None:
+    """Rounds to nanoseconds first, so that 1.1 does not become 1101ms by the error of a float."""
+    return None if time is None else f"{math.ceil(round(seconds(time) * 1000, 6))}ms"
 
 
 def ttl_text(ttl: Ttl) -> str | None:
-    return ttl if isinstance(ttl, str) else duration(ttl)
+    return "keep" if ttl == "keep" else duration(ttl)
 
 
 def when_text(when: When | None) -> str | None:
     if isinstance(when, datetime):  # without a zone, it is local time
         return when.astimezone(timezone.utc).isoformat()
     if isinstance(when, timedelta):
-        return duration(when.total_seconds())
+        return duration(when)
     return None if when is None else str(when)
 
 

@@ -7,7 +7,7 @@ import math
 from ._caller import Caller, Request, Response
 from ._errors import Compacted, Unavailable, error_from
 from ._io import now
-from ._values import Change, Event, Json, duration, read_event
+from ._values import Change, Duration, Event, Json, duration, read_event, seconds
 
 _RECONNECT_S = 0.05
 _SILENT_HEARTBEATS = 3
@@ -45,10 +45,10 @@ class AsyncWatch:
             raise StopAsyncIteration
         return change
 
-    async def next(self, timeout: float | None = None) -> Change | None:
+    async def next(self, timeout: Duration | None = None) -> Change | None:
         """The next change; None after `timeout` seconds, or if the watch or client is closed."""
         self._caller.check_process()
-        deadline = math.inf if timeout is None else now() + timeout
+        deadline = math.inf if timeout is None else now() + seconds(timeout)
         while self._ready is None:
             if self._closed or self._caller.closed.is_set():
                 self.close()

@@ -3,8 +3,8 @@ from __future__ import annotations
 
 from typing import Literal, Mapping, Union
 
-from ._values import (Data, DeleteAll, Json, Ttl, changed_prefix, duration, member, to_base64,
-                      ttl_text)
+from ._values import (Data, DeleteAll, Duration, Json, Ttl, changed_prefix, duration, member,
+                      to_base64, ttl_text)
 
 Relation = Literal["eq", "ne", "lt", "lte", "gt", "gte"]
 Number = Union[int, Mapping[Relation, int], None]
@@ -17,11 +17,12 @@ def _given(**members: object) -> Json:
 def compare(key: Data, *, prefix: bool = False, exists: bool | None = None,
             value: Data | Mapping[Relation, Data] | None = None, revision: Number = None,
             create_revision: Number = None, version: Number = None, number: Number = None,
-            count: Number = None) -> Json:
+            count: Number = None, leased: bool | None = None) -> Json:
     """What must hold for the key, or with `prefix` for each key under it.
 
     A bare value means equal; other relations are written as `revision={"lte": 60}`. `number` is the
     value as an integer, 0 if it is absent. `count` is the number of keys with `key` as their prefix.
+    `leased` is whether the key has a lease or a time to live.
     """
     json = member("prefix" if prefix or count is not None else "key", key)
     if isinstance(number, Mapping):
@@ -33,7 +34,7 @@ def compare(key: Data, *, prefix: bool = False, exists: bool | None = None,
     elif value is not None:
         json |= member("value", value)
     return json | _given(exists=exists, revision=revision, create_revision=create_revision,
-                         version=version, count=count)
+                         version=version, count=count, leased=leased)
 
 
 def put(key: Data, value: Data, *, if_revision: int | None = None, ttl: Ttl = None,
@@ -43,7 +44,7 @@ def put(key: Data, value: Data, *, if_revision: int | None = None, ttl: Ttl = No
             | member("key", key) | member("value", value))
 
 
-def touch(key: Data, ttl: float, *, if_revision: int | None = None) -> Json:
+def touch(key: Data, ttl: Duration, *, if_revision: int | None = None) -> Json:
     """Restarts a key's time to live, or gives it one. If the key is absent, the request fails."""
     return _given(type="touch", ttl=duration(ttl), if_revision=if_revision) | member("key", key)
 
@@ -79,14 +80,15 @@ def add(key: Data, by: int = 1, *, min: int | None = None, max: int | None = Non
     return _given(type="add", ttl=ttl_text(ttl), lease=lease) | numbers | member("key", key)
 
 
-def append(prefix: Data, value: Data, *, ttl: float | None = None, lease: str | None = None) -> Json:
+def append(prefix: Data, value: Data, *, ttl: Duration | None = None,
+           lease: str | None = None) -> Json:
     """Creates a key that sorts after all keys with the prefix."""
     return (_given(type="append", ttl=duration(ttl), lease=lease)
             | member("prefix", prefix) | member("value", value))
 
 
 def pop(prefix: Data, *, to: Data | None = None, value: Data | None = None,
-        ttl: float | None = None, lease: str | None = None) -> Json:
+        ttl: Duration | None = None, lease: str | None = None) -> Json:
     """Deletes and returns the first key of a prefix, which must not be empty.
 
     With `to`, and `lease` or `ttl`, it instead returns the first key that has no claim, and creates
