@@ -37,7 +37,8 @@
  *
  * UNITS.  Sizes are in bytes, times in milliseconds.  Keys (1 to 8192 bytes) and values (up to 10
  * MiB) may contain any bytes.  Bytes in a result are followed by a NUL that their size does not
- * include.
+ * include.  To leave out an optional `match`, `delimiter` or `key`, set its `data` to NULL.  An
+ * empty one is refused, because it is usually a mistake, and would select every key.
  *
  * BLOCKING AND RETRIES.  A call returns at its deadline at the latest (after 5 s by default).
  * Until then it tries one node after another, and backs off with jitter when all have failed.  It
@@ -358,8 +359,8 @@ enum holdfast_op_type {
 
 struct holdfast_op_result {
     enum holdfast_op_type type;
-    /* For a get or a pop, true if a key was found.  For a delete, true if the key existed.  Always
-     * false for a delete by prefix, and always true for the other types. */
+    /* For a get or a pop, true if a key was found.  For a delete or a delete by prefix, true if a
+     * key was deleted.  Always true for the other types. */
     bool ok;
     /* For a get or a pop, `kv` is the key that was found.  For an add, it is the key with its new
      * value.  For other writes, it holds the key and its revision.  For a list or a delete by
@@ -662,6 +663,7 @@ enum holdfast_aspect {
     HOLDFAST_HAS_NUMBER,
     /* Compares the number of keys that begin with the given prefix.  `is_prefix` must be true. */
     HOLDFAST_HAS_COUNT,
+    HOLDFAST_IS_LEASED, /* Holds if the key has a lease or a time to live. */
 };
 
 enum holdfast_relation {

@@ -113,6 +113,12 @@ void param_optional(struct buffer *target, const char *name, struct holdfast_byt
         param_bytes(target, name, bytes);
 }
 
+void param_if_set(struct buffer *target, const char *name, struct holdfast_bytes bytes)
+{
+    if (bytes.data != NULL)
+        param_bytes(target, name, bytes);
+}
+
 /* ---- JSON */
 
 /* Returns true if a JSON string can carry the bytes unchanged: they must be valid UTF-8 without a

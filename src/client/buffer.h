@@ -31,6 +31,10 @@ void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
 void param_add(struct buffer *target, const char *text);
 void param_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 void param_optional(struct buffer *target, const char *name, struct holdfast_bytes bytes);
+/* Like param_bytes, but appends nothing if `bytes.data` is NULL.  Use it for a parameter that must
+ * not be empty.  The node then refuses an empty one, where leaving it out would select more keys.
+ */
+void param_if_set(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 /* Zeroes a secret; unlike memset, the compiler cannot leave it out. */
 void wipe_secret(void *secret, size_t size);
 

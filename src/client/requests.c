@@ -277,8 +277,8 @@ struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast
     param_optional(&target, "prefix", all.prefix);
     param_optional(&target, "start", all.start);
     param_optional(&target, "end", all.end);
-    param_optional(&target, "delimiter", all.delimiter);
-    param_optional(&target, "match", all.match);
+    param_if_set(&target, "delimiter", all.delimiter);
+    param_if_set(&target, "match", all.match);
     add_paging(&target, all.cursor, all.limit, all.keys_only);
     if (all.count_only)
         add_number(&target, "count_only", 1, "");
@@ -316,10 +316,10 @@ struct holdfast_result *holdfast_history(struct holdfast *db,
     if (history != NULL)
         memcpy(&h, history, history->size < sizeof(h) ? history->size : sizeof(h));
     buffer_text(&target, "/history");
-    param_optional(&target, "key", h.key);
-    if (h.key.size == 0 || h.prefix.size > 0)
+    param_if_set(&target, "key", h.key);
+    if (h.key.data == NULL || h.prefix.size > 0)
         param_bytes(&target, "prefix", h.prefix);
-    param_optional(&target, "match", h.match);
+    param_if_set(&target, "match", h.match);
     add_paging(&target, h.cursor, h.limit, h.keys_only);
     return finish_read(db, &target, &c, RESPONSE_HISTORY);
 }
@@ -461,9 +461,9 @@ static void add_extras(struct buffer *body, const struct holdfast_op_extras *ext
      * `to` it deletes the item. */
     if (extras->to.data != NULL)
         buffer_json_bytes(body, "to", extras->to);
-    if (extras->delimiter.size > 0)
+    if (extras->delimiter.data != NULL)
         buffer_json_bytes(body, "delimiter", extras->delimiter);
-    if (extras->match.size > 0)
+    if (extras->match.data != NULL)
         buffer_json_bytes(body, "match", extras->match);
     if (extras->min != NULL)
         buffer_json_bytes(body, "min", holdfast_text(extras->min));
@@ -569,14 +569,14 @@ struct holdfast_result *holdfast_batch(struct holdfast *db, const struct holdfas
 static bool add_comparison(struct buffer *body, const struct holdfast_comparison *comparison,
                            bool first)
 {
-    static const char *const aspects[] = { "exists",   "exists",          "value",
-                                           "revision", "create_revision", "version",
-                                           "leased",   "number",          "count" };
+    static const char *const aspects[] = { "exists",          "exists",  "value",  "revision",
+                                           "create_revision", "version", "leased", "number",
+                                           "count",           "leased" };
     static const char *const relations[] = { "eq", "ne", "lt", "lte", "gt", "gte" };
     enum holdfast_aspect aspect = comparison->aspect;
     bool any_prefix = comparison->is_prefix && comparison->key.size == 0;
     bool has_valid_key = any_prefix || key_is_valid(comparison->key);
-    bool has_known_test = (unsigned)aspect <= HOLDFAST_HAS_COUNT &&
+    bool has_known_test = (unsigned)aspect <= HOLDFAST_IS_LEASED &&
                           (unsigned)comparison->relation <= HOLDFAST_GREATER_OR_EQUAL;
     bool has_valid_value = comparison->value.size == 0 || comparison->value.data != NULL;
     if (!has_valid_key || !has_known_test || !has_valid_value)
@@ -584,8 +584,8 @@ static bool add_comparison(struct buffer *body, const struct holdfast_comparison
     buffer_text(body, first ? "{\"" : ",{\"");
     if (aspect <= HOLDFAST_IS_ABSENT) {
         buffer_format(body, "exists\":%s", aspect == HOLDFAST_IS_PRESENT ? "true" : "false");
-    } else if (aspect == HOLDFAST_IS_UNLEASED) {
-        buffer_text(body, "leased\":false");
+    } else if (aspect == HOLDFAST_IS_UNLEASED || aspect == HOLDFAST_IS_LEASED) {
+        buffer_format(body, "leased\":%s", aspect == HOLDFAST_IS_LEASED ? "true" : "false");
     } else if (aspect == HOLDFAST_HAS_VALUE) {
         /* Always send the value in base64, which can carry any bytes.  The suffix _b64 goes on the
          * outer JSON name, as in {"value_b64":{"eq":"..."}}. */

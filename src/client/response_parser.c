@@ -439,9 +439,11 @@ static bool read_op(struct result *result, const cJSON *json, struct holdfast_op
         return false;
     if (op->type == HOLDFAST_OP_LIST)
         return read_listed(result, json, op);
-    if (op->type == HOLDFAST_OP_DELETE_PREFIX)
-        return read_bytes(result, json, "prefix", &op->kv.key) &&
-               read_number(json, "deleted", &op->deleted);
+    if (op->type == HOLDFAST_OP_DELETE_PREFIX) {
+        bool has_count = read_number(json, "deleted", &op->deleted);
+        op->ok = op->deleted > 0;
+        return has_count && read_bytes(result, json, "prefix", &op->kv.key);
+    }
     if (op->type == HOLDFAST_OP_POP && !tree_is_true(json, "found"))
         return read_bytes(result, json, "prefix", &op->kv.key);
     if (!read_kv(result, json, &op->kv))

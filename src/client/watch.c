@@ -163,11 +163,11 @@ static void write_target(const struct watching *w, struct buffer *target)
     uint32_t heartbeat_ms = watch->heartbeat_ms == 0 ? HEARTBEAT_MS : watch->heartbeat_ms;
     buffer_format(target, "/watch?heartbeat=%ums",
                   heartbeat_ms < HEARTBEAT_MAX_MS ? heartbeat_ms : HEARTBEAT_MAX_MS);
-    param_optional(target, "key", watch->key);
+    param_if_set(target, "key", watch->key);
     param_optional(target, "prefix", watch->prefix);
     param_optional(target, "start", watch->start);
     param_optional(target, "end", watch->end);
-    param_optional(target, "match", watch->match);
+    param_if_set(target, "match", watch->match);
     if (watch->previous)
         buffer_text(target, "&previous");
     if (!w->synced)

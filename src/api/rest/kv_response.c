@@ -16,7 +16,6 @@
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
 #include <holdfast/op.h>
-#include <holdfast/slice.h>
 #include <holdfast/statemachine_leases.h>
 
 #include <string.h>

@@ -20,6 +20,7 @@
 #include <holdfast/err.h>
 #include <holdfast/http.h>
 #include <holdfast/json.h>
+#include <holdfast/kv.h>
 #include <holdfast/new_credentials.h>
 #include <holdfast/op.h>
 #include <holdfast/slice.h>

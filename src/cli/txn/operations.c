@@ -163,16 +163,11 @@ static bool read_relation(const char *word, enum holdfast_relation *out)
 
 static bool read_aspect(const char *word, enum holdfast_aspect *out)
 {
-    static const char *const names[] = { "exists",
-                                         "absent",
-                                         "value",
-                                         "revision",
-                                         "create_revision",
-                                         "version",
-                                         [HOLDFAST_HAS_NUMBER] = "number",
-                                         "count" };
+    static const char *const names[] = { "exists",          "absent",  "value",    "revision",
+                                         "create_revision", "version", "unleased", "number",
+                                         "count",           "leased" };
     for (unsigned i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (names[i] != NULL && strcmp(word, names[i]) == 0) {
+        if (strcmp(word, names[i]) == 0) {
             *out = (enum holdfast_aspect)i;
             return true;
         }
@@ -180,10 +175,17 @@ static bool read_aspect(const char *word, enum holdfast_aspect *out)
     return false;
 }
 
+static bool has_operand(enum holdfast_aspect aspect)
+{
+    return aspect != HOLDFAST_IS_PRESENT && aspect != HOLDFAST_IS_ABSENT &&
+           aspect != HOLDFAST_IS_LEASED && aspect != HOLDFAST_IS_UNLEASED;
+}
+
 static int refuse_comparison(const char *key)
 {
     return print_failure(
         "invalid comparison for the key \"%.100s\"; write \"KEY exists\", \"KEY absent\", "
+        "\"KEY leased\", \"KEY unleased\", "
         "or \"KEY revision = 58\" with value, revision, create_revision, version, "
         "number or count, and one of = != lt lte gt gte",
         key);
@@ -226,7 +228,7 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
         return refuse_comparison(parts[KEY]);
     out->is_prefix = has_each || out->aspect == HOLDFAST_HAS_COUNT;
     int last_part = ASPECT;
-    if (out->aspect != HOLDFAST_IS_PRESENT && out->aspect != HOLDFAST_IS_ABSENT) {
+    if (has_operand(out->aspect)) {
         last_part = OPERAND;
         if (n_parts <= OPERAND || !read_relation(parts[RELATION], &out->relation))
             return refuse_comparison(parts[KEY]);

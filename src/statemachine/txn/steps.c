@@ -28,7 +28,6 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/log_record.h>
-#include <holdfast/pattern.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>
