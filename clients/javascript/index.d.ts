@@ -247,6 +247,8 @@ export interface TxnResult<Results = Result[]> {
 /** A put or a delete in the history. The value of a delete is empty. */
 export interface PastChange extends KeyValue {
   readonly type: "put" | "delete";
+  /** True if the key was deleted because its time to live or its lease ran out. */
+  readonly expired: boolean;
   /** Undefined if the change predates an import from etcd. */
   readonly time: Date | undefined;
 }

@@ -158,12 +158,12 @@ static cJSON *write_kv(const struct holdfast_kv *kv)
     return json;
 }
 
-static cJSON *add_change(cJSON *list, const struct holdfast_kv *kv, bool deleted)
+static void add_change(cJSON *list, const struct holdfast_kv *kv, bool deleted, bool expired)
 {
     cJSON *json = write_kv(kv);
     cJSON_AddStringToObject(json, "type", deleted ? "delete" : "put");
+    cJSON_AddBoolToObject(json, "expired", expired);
     cJSON_AddItemToArray(list, json);
-    return json;
 }
 
 /* The part of a result's `kvs` and `prefixes` that belongs to one list or operation. */
@@ -225,7 +225,7 @@ static cJSON *write_success(const char *call, const struct holdfast_result *r)
     if (is(call, "history")) {
         cJSON *list = cJSON_CreateArray();
         for (size_t i = 0; i < r->count; i++)
-            add_change(list, &r->changes[i].kv, r->changes[i].deleted);
+            add_change(list, &r->changes[i].kv, r->changes[i].deleted, r->changes[i].expired);
         return list;
     }
     if (is(call, "revert")) {
@@ -243,6 +243,7 @@ static cJSON *write_failure(const struct holdfast_result *r)
     cJSON *json = cJSON_CreateObject();
     const char *code = r->code[0] != '\0' ? r->code : r->message;
     cJSON_AddStringToObject(json, "error", r->error == HOLDFAST_BAD_ARGUMENT ? "invalid" : code);
+    add_number(json, "ttl_ms", r->left_ms);
     return json;
 }
 
@@ -285,7 +286,8 @@ static struct holdfast_result *run_list(struct holdfast *db, bool counts, const 
 static bool on_change(void *events, const struct holdfast_change *change)
 {
     for (size_t i = 0; i < change->n_events; i++)
-        add_change(events, &change->events[i].kv, change->events[i].deleted);
+        add_change(events, &change->events[i].kv, change->events[i].deleted,
+                   change->events[i].expired);
     return change->n_events == 0;
 }
 

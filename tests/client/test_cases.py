@@ -50,6 +50,11 @@ def fits(actual, wanted, variables):
     return type(actual) is type(wanted) and actual == wanted
 
 
+def substitute(arguments, variables):
+    successors = {f"{name}+1": value + 1 for name, value in variables.items() if isinstance(value, int)}
+    return map_leaves(lambda leaf, _: {**variables, **successors}.get(leaf, leaf), arguments)
+
+
 def to_text(data):
     return data.decode("utf-8", "surrogateescape")
 
@@ -122,7 +127,7 @@ def python_runner(node):
         try:
             return python_call(db, call, arguments)
         except holdfast.Error as error:
-            return {**error.details, "error": error.code}
+            return {"error": error.code, "ttl_ms": (getattr(error, "ttl", None) or 0) * 1000}
         except ValueError:
             return {"error": "invalid"}
     with node.client() as db:
@@ -217,7 +222,7 @@ def from_json(value):
             plain[name] = to_text(base64.b64decode(value[name + "_b64"]))
     prefixes = [*map(to_bytes, value.get("prefixes", ())), *map(base64.b64decode, value.get("prefixes_b64", ()))]
     return {**plain, "items": plain.get("kvs"), "prefixes": [*map(to_text, sorted(prefixes))], "expires": "lease" in value,
-            "ok": value.get("found", value.get("deleted") != 0)}
+            "expired": value.get("expired", False), "ok": value.get("found", value.get("deleted") != 0)}
 
 
 def command_call(node, call, arguments):
@@ -255,7 +260,7 @@ class Cases(unittest.TestCase):
             for line, call, arguments, wanted in read_cases():
                 if arguments.get("name") == "busy":
                     node.request("POST", "/locks/busy?ttl=1h")
-                result = run(call, map_leaves(lambda leaf, _: variables.get(leaf, leaf), arguments))
+                result = run(call, substitute(arguments, variables))
                 if isinstance(result, dict) and result.get("error") == "bad_request":
                     result["error"] = "invalid"
                 if not fits(result, wanted, variables):

@@ -60,6 +60,7 @@ export class PastChange extends KeyValue {
     super(json);
     /** @type {"put" | "delete"} */
     this.type = json.type;
+    this.expired = json.expired === true;
     this.time = json.time ? new Date(json.time) : undefined;
   }
 }
