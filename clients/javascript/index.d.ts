@@ -160,6 +160,8 @@ export interface LeaseOptions {
 export interface LockOptions extends LeaseOptions {
   /** Fails with LockedError if another client still has the lock after this time. Default: no limit. */
   wait?: Duration | undefined;
+  /** How many clients may hold the lock together. All must pass the same number. Default: 1. */
+  limit?: number | undefined;
   /** What other clients see as the holder. */
   value?: Data | undefined;
 }

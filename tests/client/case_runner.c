@@ -308,6 +308,7 @@ static struct holdfast_result *run_lock(struct holdfast *db, const cJSON *json)
     struct holdfast_lease *lease;
     options.ttl_ms = ttl(json);
     options.wait_ms = number(json, "wait");
+    options.limit = member(json, "limit") != NULL ? (uint64_t)atoi(text(json, "limit")) : 0;
     struct holdfast_result *result = holdfast_lock(db, bytes(json, "name"), &options, &lease);
     if (lease != NULL)
         holdfast_result_free(holdfast_lease_close(lease));
@@ -325,6 +326,7 @@ static struct holdfast_result *run(struct holdfast *db, const char *name, const 
     call.lease = text(json, "lease");
     call.idempotency_key = text(json, "idempotency_key");
     call.at = text(json, "at");
+    call.wait_ms = number(json, "wait");
     if (is(name, "get"))
         return holdfast_get(db, bytes(json, "key"), &call);
     if (is(name, "put"))

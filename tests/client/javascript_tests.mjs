@@ -249,6 +249,19 @@ export async function writes_watches_and_locks_survive_kills_of_the_leader({ db,
   equal([seen, (await db.get("survivor")).text], [expected, String(sums.length)]);
 }
 
+export async function waiting_requests_survive_a_kill_of_the_leader({ db, op, connect, control }) {
+  const waiter = connect(await control("leader_first")), controller = new AbortController();
+  const job = waiter.pop("awaited/", { to: "claims/", ttl: "10m", wait: Infinity });
+  const barrier = waiter.txn({ if: [op.compare("go", { exists: true })], then: [op.add("passed")] }, { wait: "10m" });
+  const abandoned = waiter.pop("never/", { wait: "10m", signal: controller.signal });
+  equal(await db.pop("awaited/", { wait: 200 }), undefined); // This also gives the other requests time to arrive.
+  await control("kill_leader");
+  await db.batch([op.append("awaited/", "job"), op.put("go", "")]);
+  equal([(await job).text, (await barrier).results[0].value, await db.count("claims/")], ["job", 1n, 1]);
+  controller.abort(new RangeError("stop"));
+  await rejects(abandoned, RangeError, /stop/);
+}
+
 export async function a_write_whose_response_is_lost_is_applied_once({ db, connect, controlUrl, endpoints }) {
   // test_javascript.py passes a batch on to the cluster, and closes the connection without a response.
   equal(await connect([controlUrl, ...endpoints], { followLeader: false }).add("once"), 1n);

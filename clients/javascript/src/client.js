@@ -305,9 +305,10 @@ export class BaseClient {
 
   /** @type {Api["lock"]} */
   async lock(name, options = {}) {
-    checkOptions(options, ["ttl", "wait", "value", "signal"]);
-    const { ttl = DEFAULT_LEASE_TTL, wait = Infinity, value = "", signal } = options;
-    return acquireLock(this.#caller, name, { ttlMs: milliseconds(ttl), waitMs: milliseconds(wait), body: member("value", value), signal });
+    checkOptions(options, ["ttl", "wait", "limit", "value", "signal"]);
+    const { ttl = DEFAULT_LEASE_TTL, wait = Infinity, limit, value = "", signal } = options;
+    const times = { ttlMs: milliseconds(ttl), waitMs: milliseconds(wait) };
+    return acquireLock(this.#caller, name, { ...times, limit: optionalInteger(limit), body: member("value", value), signal });
   }
 
   /** @type {Api["withLease"]} */

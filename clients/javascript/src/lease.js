@@ -176,13 +176,13 @@ export async function acquireLease(caller, { ttlMs, signal }) {
 /**
  * @param {Caller} caller
  * @param {string} name
- * @param {{ ttlMs: number, waitMs: number, body: Record<string, string>, signal?: AbortSignal }} options
+ * @param {{ ttlMs: number, waitMs: number, limit?: bigint, body: Record<string, string>, signal?: AbortSignal }} options
  */
-export async function acquireLock(caller, name, { ttlMs, waitMs, body, signal }) {
+export async function acquireLock(caller, name, { ttlMs, waitMs, limit, body, signal }) {
   if (name === "." || name === "..") throw new RangeError(`a URL cannot name the lock "${name}"; choose another name`);
   const waitEnd = now() + waitMs;
   /** @type {import("./caller.js").Request} */
-  const request = { kind: "keyed", method: "POST", path: `/locks/${percentEncode(name)}`, query: { ttl: durationText(ttlMs) }, body };
+  const request = { kind: "keyed", method: "POST", path: `/locks/${percentEncode(name)}`, query: { ttl: durationText(ttlMs), limit }, body };
 
   // A copy of the request that does not wait leaves the queue, or gets the lock, which is then released.
   const withdraw = async (/** @type {string} */ idempotencyKey) => {
