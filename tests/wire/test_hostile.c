@@ -39,6 +39,11 @@ static enum err feed_command(struct slice bytes)
         struct blob *blob = command.type == COMMAND_PROGRAM
                                 ? command_encode_program(ops, command.n)
                                 : command_encode_announce(&command.member);
+        if (command.must_be_ready) {
+            struct blob *plain = blob;
+            blob = command_encode_must_be_ready(blob_slice(plain), true);
+            blob_unref(plain);
+        }
         expect_slice(blob_slice(blob), slice_of(copy, bytes.size));
         blob_unref(blob);
     }
