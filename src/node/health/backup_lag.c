@@ -8,14 +8,19 @@
  * instead, unless another job makes backups. */
 enum { FORGET_AFTER_MS = 48 * 3600 * 1000 };
 
-/* A time in the future comes from a wrong clock.  Keeping that time would hide the real lag. */
+/* The members' clocks may differ by this much. */
+enum { CLOCK_AHEAD_MAX_MS = 60 * 1000 };
+
+/* A time in the near future comes from a member whose clock is ahead of this node's, and counts as
+ * now.  Ignoring such times would make the lag grow although the backup is running.  A time in the
+ * far future is ignored, because it would hide the real lag for too long. */
 void backup_lag_note(struct node *node, uint64_t time_ms)
 {
     uint64_t now_ms = node->host.wall_ms(node->host.arg);
     if (node->backed_up_ms > now_ms)
         node->backed_up_ms = now_ms;
-    if (time_ms <= now_ms)
-        node->backed_up_ms = max_u64(node->backed_up_ms, time_ms);
+    if (excess(time_ms, now_ms) <= CLOCK_AHEAD_MAX_MS)
+        node->backed_up_ms = max_u64(node->backed_up_ms, min_u64(time_ms, now_ms));
 }
 
 uint64_t backup_lag_ms(const struct node *node)
