@@ -62,6 +62,9 @@ typedef bool chain_block_fn(void *arg, const struct entry_block *block);
  * chain. */
 void chain_read(const char *folder, const struct stored_backup *backup, chain_block_fn *fn,
                 void *arg, struct chain_extent *out);
+/* Returns the revision that the cluster had when the chain of the backup `name` ended, or 0 if the
+ * chain has no intact block.  Reads only the chain's last files. */
+uint64_t chain_last_revision(const char *folder, const char *name);
 
 /* ---- writing.  Functions that return an int return 0 on success, or an errno value. */
 

@@ -61,5 +61,8 @@ MUST_CHECK enum err backup_source_read(struct backup_source *source, backup_read
  * the same timeline the revision decides, because a wrong clock can give them misleading names.
  * Returns 0 or an errno value. */
 int backup_source_list(const char *folder, struct stored_backup **out, size_t *n);
+/* Returns the timeline to which a revision in --at refers: that of the newest readable backup in a
+ * list from backup_source_list.  Returns 0 if no backup is readable. */
+uint64_t backup_source_timeline(const struct stored_backup *backups, size_t n);
 
 #endif

@@ -60,6 +60,7 @@ struct chain {
     struct log_place begin;     /* Where the next chain's entries begin. */
     uint64_t began_ms;          /* When the chain began, on the wall clock. */
     uint64_t cluster_version, backup_bytes;
+    uint64_t revision; /* The highest revision that the cluster reported during the download. */
 };
 
 static const struct chain NO_CHAIN = { .writer = { .folder_fd = -1, .fd = -1 } };
@@ -283,6 +284,9 @@ static void on_download_ended(struct follower *follower)
     follower->next = NO_CHAIN;
     follower->download_pause_ms = DOWNLOAD_PAUSE_MIN_MS;
     follower->download_ms = clock_monotonic_ms() + DOWNLOAD_PAUSE_MIN_MS;
+    /* The old chain went on during the download, so it must be compared with the new chain's end.
+     */
+    newest.position.revision = max_u64(newest.position.revision, follower->current.revision);
     if (follower->session->flags.backups_kept > 0)
         backup_save_rotate(&follower->session->flags, follower->folder, &newest);
     if (is_open(&follower->current))
@@ -339,6 +343,8 @@ static bool store(struct follower *follower, const struct entry_block *block, st
 static bool on_block(struct follower *follower, const struct entry_block *block, struct slice bytes)
 {
     uint64_t now_ms = clock_monotonic_ms();
+    if (follower->download != 0)
+        follower->next.revision = max_u64(follower->next.revision, block->latest.revision);
     bool may_begin = follower->download == 0 && now_ms >= follower->download_ms && !is_stopping;
     const char *why = may_begin ? why_new_chain(follower, block) : NULL;
     bool is_worth_storing =
@@ -375,6 +381,18 @@ static void on_gap(struct follower *follower, const struct holdfast_result *resu
         say("the cluster was restored, recovered or replaced, so the chain ends");
     end_chain(&follower->current);
     end_chain(&follower->next);
+}
+
+/* Entries cannot be restored without their full backup.  So if that file has been deleted, the
+ * chain must end, and the cluster must no longer count its entries as saved. */
+static void check_full_backup(struct follower *follower)
+{
+    char path[SUMS_PATH_MAX];
+    path_of(follower, follower->current.name, path);
+    if (!is_open(&follower->current) || access(path, F_OK) == 0 || errno != ENOENT)
+        return;
+    say("%s has been deleted or moved, so its chain ends", path);
+    end_chain(&follower->current);
 }
 
 /* Returns true for an error that is caused by the command line, and that waiting will not fix. */
@@ -418,6 +436,7 @@ static int follow(struct follower *follower)
         uint64_t due_ms = clock_monotonic_ms() + POLL_MS;
         if (follower->download != 0 && waitpid(follower->download, NULL, WNOHANG) != 0)
             on_download_ended(follower);
+        check_full_backup(follower);
         status = step(follower, &has_more);
         if (status == COMMAND_CONTINUE && !has_more && !is_stopping)
             usleep((useconds_t)excess(due_ms, clock_monotonic_ms()) * 1000);

@@ -11,6 +11,7 @@
 #include "interrupt.h"
 #include "output.h"
 
+#include <holdfast/backup_chain.h>
 #include <holdfast/backup_checksums.h>
 #include <holdfast/backup_rotation.h>
 #include <holdfast/blob.h>
@@ -457,6 +458,11 @@ int backup_save_rotate(const struct client_flags *flags, const char *folder,
     enum backup_fate *fates = memory_grow(NULL, n + 1, sizeof *fates);
     backup_rotation_decide(backups, n, newest, flags->backups_kept, fates);
     for (size_t i = 0; i < n && code == 0; i++) {
+        /* A chain's entries go beyond its full backup, and may have writes that the cluster has
+         * lost since, for example because its nodes were put back to old copies of their disks. */
+        if (fates[i] == BACKUP_EXPIRED &&
+            chain_last_revision(folder, backups[i].name) > newest->position.revision)
+            fates[i] = BACKUP_LATER_REVISION;
         if (fates[i] != BACKUP_EXPIRED)
             continue;
         code = backup_folder_remove(folder, backups[i].name);

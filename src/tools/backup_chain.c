@@ -273,6 +273,26 @@ void chain_read(const char *folder, const struct stored_backup *backup, chain_bl
     } while (from != 0);
 }
 
+uint64_t chain_last_revision(const char *folder, const char *name)
+{
+    char path[SUMS_PATH_MAX];
+    struct chain_file *files;
+    struct entry_block block;
+    size_t n;
+    uint64_t revision = 0;
+    backup_folder_entries_path(folder, name, path);
+    list_files(path, &files, &n);
+    for (size_t i = n; i-- > 0 && revision == 0;) {
+        struct blob *bytes = NULL;
+        if (load_file(path, files[i].name, &bytes) == 0)
+            for (struct slice rest = blob_slice(bytes); entry_block_decode(&rest, &block) == OK;)
+                revision = max_u64(revision, block.latest.revision);
+        blob_unref(bytes);
+    }
+    free(files);
+    return revision;
+}
+
 /* ---- writing */
 
 int chain_writer_open(struct chain_writer *writer, const char *folder, const char *name,

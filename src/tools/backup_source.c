@@ -52,6 +52,14 @@ int backup_source_list(const char *folder, struct stored_backup **out, size_t *n
     return code;
 }
 
+uint64_t backup_source_timeline(const struct stored_backup *backups, size_t n)
+{
+    for (size_t i = 0; i < n; i++)
+        if (backups[i].is_readable)
+            return backups[i].position.timeline;
+    return 0;
+}
+
 static void note_fault(struct search *search, enum err err, const char *message)
 {
     if (search->err != OK)
@@ -88,6 +96,24 @@ static bool reaches(struct when when, const struct chain_extent *extent, bool is
     return is_intact_end || (when.kind == WHEN_TIME && when.value <= extent->end_ms);
 }
 
+/* The end of the chosen chain stands for a later moment.  Says why that end may be too early. */
+static void warn_of_end(const struct search *search, const struct chain_extent *extent)
+{
+    const struct backup_source *source = search->source;
+    const char *end = TIME_TEXT(extent->end_ms);
+    if (source->when.kind == WHEN_TIME)
+        fprintf(stderr, "holdfast: %s ends at %s; it lacks any changes between that and --at=%s\n",
+                source->folder, end, search->at);
+    if (extent->blocks == 0)
+        fprintf(stderr, "holdfast: %s has no log entries, so it ends at revision %s\n",
+                source->path, MOMENT_TEXT(extent->latest));
+    else if (extent->open_first == 0 || extent->torn_bytes > 0)
+        fprintf(stderr, "holdfast: the entries of %s end %s, so changes after %s may be missing\n",
+                source->path,
+                extent->open_first == 0 ? "without their .open file" : "with an incomplete block",
+                end);
+}
+
 enum verdict { CHAIN_CHOSEN, CHAIN_ENDS_EARLIER, CHAIN_SKIPPED };
 
 static enum verdict try_chain(struct search *search, const struct stored_backup *backup)
@@ -109,8 +135,12 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
         chain_read(source->folder, backup, NULL, NULL, &extent);
     if (extent.newest.revision > source->newest.revision)
         source->newest = extent.newest;
-    if (begins_later || is_before(when, 0, extent.begin_ms)) {
-        search->later = backup;
+    /* The backup of a store that was never written to has no time.  Such a backup must not stand
+     * for all times, because an older backup may have the data that the cluster has lost. */
+    bool is_undated = when.kind == WHEN_TIME && !begins_later && extent.begin_ms == 0;
+    if (begins_later || is_undated || is_before(when, 0, extent.begin_ms)) {
+        if (!is_undated || search->later == NULL)
+            search->later = backup;
         return CHAIN_SKIPPED;
     }
     bool is_intact_end = backup == search->backups && extent.fault[0] == '\0';
@@ -127,16 +157,8 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
     source->revision = position->revision;
     source->end = extent.end.index;
     source->replays = extent.end.index > position->index;
-    if (when.kind == WHEN_TIME && when.value > extent.end_ms)
-        fprintf(stderr, "holdfast: %s ends at %s; it lacks any changes between that and --at=%s\n",
-                source->folder, TIME_TEXT(extent.end_ms), search->at);
-    bool is_at_end =
-        when.kind == WHEN_NOW || (when.kind == WHEN_TIME && when.value > extent.end_ms);
-    if (is_at_end && extent.blocks > 0 && extent.open_first == 0)
-        fprintf(stderr,
-                "holdfast: the entries of %s end without their .open file, so changes after %s "
-                "may be missing\n",
-                source->path, TIME_TEXT(extent.end_ms));
+    if (when.kind == WHEN_NOW || (when.kind == WHEN_TIME && when.value > extent.end_ms))
+        warn_of_end(search, &extent);
     return CHAIN_CHOSEN;
 }
 
@@ -145,13 +167,14 @@ static bool try_history(struct search *search)
 {
     struct backup_source *source = search->source;
     const struct stored_backup *later = search->later;
-    /* A cluster that has started empty would claim that the store was empty at all earlier times.
-     */
-    if (later == NULL ||
-        (search->last.revision != 0 && search->last_timeline != later->position.timeline))
-        return false;
-    if (!open_backup(search, later) ||
+    if (later == NULL || !open_backup(search, later) ||
         backup_file_revision(&source->file, search->at, &source->revision) != OK)
+        return false;
+    /* The history of a cluster that has started empty shows an empty store, revision 1, at all
+     * earlier times.  That must not replace the data of another timeline, or of a damaged chain. */
+    bool follows_other_timeline =
+        search->last.revision != 0 && search->last_timeline != later->position.timeline;
+    if (source->revision == 1 && (follows_other_timeline || search->err != OK))
         return false;
     if (search->err != OK)
         fprintf(stderr, "holdfast: %s\n", search->fault);
@@ -188,33 +211,60 @@ static enum err refuse(struct search *search)
     return search->err != OK ? search->err : ERR_BAD_REQUEST;
 }
 
-/* A cluster that has lost all its disks may have started again empty, and have been backed up like
- * that.  The newest moment is then probably not the one that the operator wants. */
-static void warn_of_other_timeline(const struct search *search)
+/* Returns true if no newer backup has the timeline of the readable backup `i`. */
+static bool is_newest_of_timeline(const struct search *search, size_t i)
+{
+    const struct stored_backup *backups = search->backups;
+    for (size_t newer = 0; newer < i; newer++)
+        if (backups[newer].is_readable &&
+            backups[newer].position.timeline == backups[i].position.timeline)
+            return false;
+    return true;
+}
+
+/* A cluster that has lost all its disks may have started again empty, even several times, and have
+ * been backed up like that.  The newest moment is then probably not the one that the operator
+ * wants, so name the end of each other timeline that has any writes. */
+static void warn_of_other_timelines(const struct search *search)
 {
     for (size_t i = 0; i < search->n; i++) {
         const struct stored_backup *backup = &search->backups[i];
         struct chain_extent extent;
-        if (!backup->is_readable || backup->position.timeline == search->timeline)
+        if (!backup->is_readable || backup->position.timeline == search->timeline ||
+            !is_newest_of_timeline(search, i))
             continue;
         chain_read(search->source->folder, backup, NULL, NULL, &extent);
-        fprintf(stderr,
-                "holdfast: %s also has data from which the newest backup does not descend; the "
-                "cluster may have started empty after losing that data. To use that data instead, "
-                "give --at=%s\n",
-                search->source->folder, TIME_TEXT(extent.end_ms));
-        return;
+        if (extent.latest.revision > 1)
+            fprintf(stderr,
+                    "holdfast: %s also has data, up to revision %" PRIu64 ", from which the chosen "
+                    "backup does not descend; the cluster may have started empty after losing "
+                    "that data. To use that data instead, give --at=%s\n",
+                    search->source->folder, extent.latest.revision, TIME_TEXT(extent.end_ms));
     }
+}
+
+/* The list prefers a higher revision to a later name.  That is right if a clock was wrong.  If the
+ * nodes were put back to old copies of their disks, the operator may want the other backup. */
+static void warn_of_later_name(const struct search *search)
+{
+    const struct stored_backup *first = search->backups, *latest = first;
+    for (size_t i = 1; i < search->n; i++)
+        if (strcmp(search->backups[i].name, latest->name) > 0)
+            latest = &search->backups[i];
+    if (latest != first)
+        fprintf(stderr,
+                "holdfast: %s counts as the newest backup, because %s has a later date but a lower "
+                "revision; to use the latter, move its files to a directory of their own\n",
+                first->name, latest->name);
 }
 
 static enum err choose(struct search *search)
 {
     enum verdict verdict = CHAIN_SKIPPED;
-    for (size_t i = search->n; i-- > 0;)
-        if (search->backups[i].is_readable)
-            search->timeline = search->backups[i].position.timeline;
+    search->timeline = backup_source_timeline(search->backups, search->n);
     if (search->source->when.kind != WHEN_TIME)
-        warn_of_other_timeline(search);
+        warn_of_other_timelines(search);
+    warn_of_later_name(search);
     for (size_t i = 0; i < search->n && verdict == CHAIN_SKIPPED; i++)
         verdict = try_chain(search, &search->backups[i]);
     return verdict == CHAIN_CHOSEN || try_history(search) ? OK : refuse(search);

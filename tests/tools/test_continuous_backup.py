@@ -259,6 +259,70 @@ class ContinuousBackup(unittest.TestCase):
         self.assertIn(at, run("export", f"--backup={self.folder}", f"--at={lost}").stderr)
         self.assertIn("warning  timeline:", covered(self.folder)[0].stdout)
 
+    def test_the_advice_finds_the_lost_data_after_several_empty_starts(self):
+        node = self.start(1)
+        with self.follow() as follower:
+            put(node, "precious")
+            follower.stop()
+        chain, (finished, _) = follower.chains()[0], follower.files()
+        for _ in range(2): # Nothing writes to these clusters, so their backups have no revision with a time.
+            lose_everything(self.cluster)
+            self.cluster.start()
+            wait_for("a backup is made", lambda: backup(node, self.folder, "--keep=1").returncode == 0)
+        (at,) = re.findall(r"give (--at=\S+)", run("export", f"--backup={self.folder}").stderr)
+        self.assertEqual(set(saved(self.folder, at)), {b"precious"})
+
+        put(node, "new")
+        moment = now()
+        put(node, "newer")
+        self.assertEqual(backup(node, self.folder, "--keep=2").returncode, 0)
+        self.assertEqual([set(saved(self.folder, flag)) for flag in (at, f"--at={moment}")], [{b"precious"}, {b"new"}])
+
+        # A revision in the advice would refer to the newest cluster.
+        with finished.open("ab") as file:
+            file.write(b"damage")
+        advice = re.search(r"can be restored is (--at=\S+)", covered(self.folder)[0].stdout)[1]
+        self.assertEqual(set(saved(self.folder, advice)), {b"precious"})
+
+        # The history of a cluster that started empty is no substitute for a damaged backup.
+        chain.write_bytes(chain.read_bytes()[:-600])
+        done = run("export", f"--backup={self.folder}", at)
+        self.assertEqual((done.returncode, done.stdout), (65, ""))
+        self.assertIn(str(chain), done.stderr)
+
+    def test_keep_spares_a_chain_with_writes_that_the_cluster_has_lost(self):
+        node = self.start(1)
+        data, copy = self.cluster.directory + "/data", self.cluster.directory + "/copy"
+        follower = self.follow("--keep=1")
+        node.kill()
+        shutil.copytree(data, copy)
+        node = self.cluster.start().wait_ready()
+        follower.wait_saved([put(node, "precious") for _ in range(10)][-1])
+        lose_everything(self.cluster)
+        shutil.copytree(copy, data)
+        self.cluster.start().wait_ready()
+        outcome = follower.prints("deleted 1 old backup|holdfast: kept 1 backup with a later revision.*")
+        self.assertEqual(len(follower.chains()), 2, outcome)
+
+        # The revision decides which backup is the newest, but a later name is pointed out.
+        follower.stop()
+        shutil.copy(follower.chains()[0], self.folder / "holdfast-29990101T000000.000Z.backup")
+        self.assertIn("has a later date but a lower revision", run("export", f"--backup={self.folder}").stderr)
+
+    def test_a_deleted_full_backup_is_replaced_and_missing_entries_are_reported(self):
+        node = self.start(1)
+        follower = self.follow()
+        follower.chains()[0].unlink()
+        wait_for("a new chain begins", follower.chains, 3)
+        follower.wait_saved(put(node, "a"))
+        follower.end()
+        self.assertEqual(set(saved(self.folder)), {b"a"})
+        last = follower.files()[-1]
+        last.write_bytes(last.read_bytes()[:-1])
+        self.assertIn("end with an incomplete block", run("export", f"--backup={self.folder}").stderr)
+        shutil.rmtree(last.parent)
+        self.assertIn("has no log entries", run("export", f"--backup={self.folder}").stderr)
+
     def test_wrong_usage_is_explained(self):
         for words, message in [(("-", "--follow"), "needs a directory"), (("b", "--chain-age=1h"), "needs --follow"),
                                (("b", "--follow", "--consistency=stale"), "takes no --consistency"),

@@ -73,9 +73,9 @@ static void check_transition(struct report *report, const struct coverage *befor
 }
 
 static void describe_chain(struct report *report, const char *name, const struct backup_file *file,
-                           const struct chain_extent *extent)
+                           const struct chain_extent *extent, uint64_t newest_timeline)
 {
-    char advice[64];
+    char advice[128], revision[TEXT_NUMBER_MAX];
     if (extent->blocks == 0)
         passed(report, "backup",
                "%s has no entries; its history is from revision %s to revision %s", name,
@@ -85,8 +85,11 @@ static void describe_chain(struct report *report, const char *name, const struct
                "%s and %s of entries cover %s to %s, revisions %" PRIu64 " to %" PRIu64, name,
                SIZE_TEXT(extent->bytes), TIME_TEXT(extent->begin_ms), TIME_TEXT(extent->end_ms),
                file->latest.revision, extent->latest.revision);
-    snprintf(advice, sizeof advice, "the last moment that can be restored is --at=%" PRIu64,
-             extent->latest.revision);
+    /* A revision in --at refers to the newest timeline, so another timeline needs a time. */
+    const char *at = extent->end.timeline == newest_timeline
+                         ? text_number(extent->latest.revision, revision).data
+                         : TIME_TEXT(extent->end_ms);
+    snprintf(advice, sizeof advice, "the last moment that can be restored is --at=%s", at);
     if (extent->fault[0] != '\0')
         problem(report, "chain", advice, "%s", extent->fault);
     else if (extent->blocks > 0 && extent->open_first == 0)
@@ -101,7 +104,8 @@ static void describe_chain(struct report *report, const char *name, const struct
 
 /* Returns true if the whole chain is intact. */
 static bool check_chain(struct report *report, const char *folder,
-                        const struct stored_backup *backup, struct coverage *coverage)
+                        const struct stored_backup *backup, uint64_t newest_timeline,
+                        struct coverage *coverage)
 {
     char path[SUMS_PATH_MAX];
     struct backup_file file;
@@ -111,7 +115,7 @@ static bool check_chain(struct report *report, const char *folder,
     if (is_intact) {
         chain_read(folder, backup, NULL, NULL, &extent);
         check_transition(report, coverage, backup, &extent);
-        describe_chain(report, backup->name, &file, &extent);
+        describe_chain(report, backup->name, &file, &extent, newest_timeline);
         *coverage =
             (struct coverage){ backup->position.timeline, extent.blocks > 0 ? extent.end_ms : 0 };
         is_intact = extent.fault[0] == '\0';
@@ -150,8 +154,9 @@ static void check_folder(struct report *report, const char *folder)
     bool is_newest_intact = true;
     /* If the folder cannot be listed, `n` is 0, and check_newest reports the reason. */
     backup_source_list(folder, &backups, &n);
+    uint64_t timeline = backup_source_timeline(backups, n);
     for (size_t i = n; i-- > 0;)
-        is_newest_intact = check_chain(report, folder, &backups[i], &coverage);
+        is_newest_intact = check_chain(report, folder, &backups[i], timeline, &coverage);
     if (is_newest_intact)
         check_newest(report, folder);
     free(backups);
