@@ -10,16 +10,16 @@
 struct lease_clock {
     uint64_t last_entry_ms; /* When this node got the last entry of its log, or was started. */
     /* When the lease clock had the value that it has in this node's state, which is the value of
-     * the last applied entry.  Only the timing of proposals and the reported time left depend on
-     * it. */
+     * the last applied entry.  On a follower, this is an estimate that only the reported time left
+     * depends on.  On a leader, it is exact from the first entry of its term on.  That matters,
+     * because the leader derives the deadlines of inherited leases from it. */
     uint64_t applied_entry_ms;
 };
 
 void lease_clock_start(struct node *node)
 {
     node->lease_clock = memory_new(sizeof *node->lease_clock);
-    lease_clock_on_received(node);
-    node->lease_clock->applied_entry_ms = node->lease_clock->last_entry_ms;
+    lease_clock_on_new_state(node);
 }
 
 uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term)
@@ -39,6 +39,12 @@ void lease_clock_on_received(struct node *node)
     /* node_now is rounded down.  Round up here, so that no fraction of a millisecond is counted
      * both by the previous leader and by this node. */
     node->lease_clock->last_entry_ms = node_now(node) + 1;
+}
+
+void lease_clock_on_new_state(struct node *node)
+{
+    lease_clock_on_received(node);
+    node->lease_clock->applied_entry_ms = node->lease_clock->last_entry_ms;
 }
 
 void lease_clock_on_applied(struct node *node, const struct record *record)

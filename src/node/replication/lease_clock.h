@@ -17,8 +17,11 @@ void lease_clock_start(struct node *node);
 /* Call when this node, as the leader, appends entries.  Returns `elapsed_ms` for the first of them.
  * `begins_term` is true for the first entry of the leader's term. */
 uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term);
-/* Call when entries or a snapshot of another node have become the end of this node's log. */
+/* Call when entries of another node have become the end of this node's log. */
 void lease_clock_on_received(struct node *node);
+/* Call when a snapshot replaces this node's state.  The snapshot's lease clock already includes the
+ * time since this node last applied an entry, so that time must not be added again. */
+void lease_clock_on_new_state(struct node *node);
 /* Call for each applied entry. */
 void lease_clock_on_applied(struct node *node, const struct record *record);
 

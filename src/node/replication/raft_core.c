@@ -203,7 +203,7 @@ static void add_base(struct node *node, struct log_job *job, const struct source
     job->base = u->save.base;
     job->base_term = u->save.base_term;
     job->set_aside = source->set_aside;
-    lease_clock_on_received(node);
+    lease_clock_on_new_state(node);
     snprintf(job->meta[0].key, META_KEY_MAX, "install");
     snprintf(job->meta[0].text, META_TEXT_MAX, "%" PRIu64 " %" PRIu64, job->base, job->base_term);
     job->n_meta = 1 + term_history_adopt(node, source->terms, job, &job->meta[1]);

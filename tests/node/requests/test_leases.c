@@ -244,6 +244,34 @@ TEST(a_leader_that_got_its_state_by_snapshot_continues_the_time)
     cluster_free(cluster);
 }
 
+/* The snapshot's lease clock already includes the time for which the follower was cut off. */
+TEST(a_follower_that_got_a_snapshot_reports_the_right_time_left)
+{
+    struct cluster *cluster = start_three(1);
+    uint32_t follower = ((uint32_t)cluster_await_leader(cluster) + 1) % 3;
+    const struct kv_op put = { KV_SET, .key = slice_text("k"), .lease = LEASE,
+                               .ttl_ms = 100 * LONG_TTL_MS };
+    const struct kv_op get = { KV_GET, .key = put.key };
+    struct op read = { .type = OP_WRITE, .write.command = command_encode_program(&get, 1) };
+    uint64_t deadline_ms = cluster_now(cluster) + put.ttl_ms;
+    commit(cluster, command_encode_program(&put, 1));
+    cluster_run(cluster, 100);
+    cluster_isolate(cluster, follower, true);
+    for (int i = 0; i < 100; i++) {
+        commit(cluster, command_encode_backup_verified());
+        cluster_run(cluster, 200);
+    }
+    cluster_run(cluster, 5000);
+    cluster_isolate(cluster, follower, false);
+    while (cluster_node(cluster, follower)->stats.snapshots_installed == 0)
+        ck_assert(cluster_step(cluster, deadline_ms));
+    run_op(cluster, follower, &read);
+    ck_assert_uint_ge(read.write.result->results[0].left_ms + 100,
+                      deadline_ms - cluster_now(cluster));
+    op_clear(&read);
+    cluster_free(cluster);
+}
+
 static uint64_t entries_during(struct cluster *cluster, uint64_t ms)
 {
     raft_index before = statemachine_applied(node_statemachine(leading(cluster)));
