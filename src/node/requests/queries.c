@@ -36,6 +36,7 @@ enum {
     LARGE_VALUE = 64 * 1024,
     WORK_NEXT_LEASE = 2,
     WORK_READ_LEASE = 16,
+    KEY_BYTES_PER_WORK = 64, /* Looking up a long key costs one more unit for this many bytes. */
     PAST_LOOKUPS_WORK_MAX = WORK_PER_ITERATION / 4,
     /* If a get needs a disk page that is not cached, the page is fetched in the background and the
      * get is retried.  The page may be evicted again before the retry.  After this many attempts,
@@ -160,6 +161,27 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     return *err != OK || get->buffer != NULL;
 }
 
+/* Describes the lease of a listed key.  That lease may have ended since the list's revision,
+ * because each put with a time to live replaces the key's lease.  The key's current lease is then
+ * the best guess.  Otherwise an export, which reads all pages at one revision, would give a short
+ * time to live to every key that is put again while the export runs. */
+static enum err describe_lease(struct statemachine *sm, const struct kv_item *listed,
+                               struct key_lease *out, uint64_t *work)
+{
+    struct kv_item current;
+    struct blob *value;
+    enum err err = statemachine_key_lease(sm, listed->lease, out);
+    if (err != OK || !out->has_ended)
+        return err;
+    *work = excess(*work, 2 * WORK_READ_LEASE + listed->key.size / KEY_BYTES_PER_WORK);
+    err = statemachine_get(sm, kv_view_at(statemachine_revision(sm)), listed->key, 0, &current,
+                           &value);
+    blob_unref(value);
+    if (err == OK && current.lease != 0)
+        err = statemachine_key_lease(sm, current.lease, out);
+    return err == ERR_KEY_NOT_FOUND ? OK : err;
+}
+
 /* Describes the lease of each key in the page.  A key's own lease must be read from the store, so
  * the function may pause.  Returns true when it has finished or failed. */
 static bool add_leases(struct node *node, struct list_op *list, uint64_t *work, enum err *err)
@@ -173,7 +195,7 @@ static bool add_leases(struct node *node, struct list_op *list, uint64_t *work, 
             continue;
         if (list->leases == NULL)
             list->leases = memory_new_array(list->page.n, sizeof *list->leases);
-        *err = statemachine_key_lease(node->sm, item.lease, &list->leases[i]);
+        *err = describe_lease(node->sm, &item, &list->leases[i], work);
         *work = excess(*work, WORK_READ_LEASE + WORK_PER_US * (node->state->waited_us - waited_us));
         if (*work == 0)
             break;

@@ -124,6 +124,16 @@ class Leases(SharedCluster):
         self.assertEqual(node.get("etcd/a").status, 404)
         self.assertEqual(etcd("lease/timetolive", ID=lease)["TTL"], "-1")
 
+    def test_a_later_page_has_the_ttl_of_a_key_that_was_put_again_meanwhile(self):
+        """An export reads such pages, and its import must not shorten the time to live."""
+        node = self.cluster.nodes[0]
+        for key in "paged/a", "paged/b":
+            node.put(key, b"old", "?ttl=720h")
+        cursor = node.request("GET", "/kv?prefix=paged/&limit=1").json()["cursor"]
+        node.put("paged/b", b"new", "?ttl=720h")
+        item, = node.request("GET", f"/kv?prefix=paged/&limit=1&cursor={cursor}").json()["kvs"]
+        self.assertEqual((item["value"], item["lease_ttl_ms"], item["own_lease"]), ("old", 720 * 3600_000, True))
+
     def test_a_write_can_keep_the_ttl(self):
         node = self.cluster.nodes[0]
         bind(node, "keep/shared", grant(node, "1h"))
