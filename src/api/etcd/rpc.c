@@ -11,10 +11,14 @@
 #include "message.h"
 
 #include <holdfast/auth.h>
+#include <holdfast/blob.h>
+#include <holdfast/command.h>
+#include <holdfast/command_header.h>
 #include <holdfast/command_result.h>
 #include <holdfast/err.h>
 #include <holdfast/histogram.h>
 #include <holdfast/json.h>
+#include <holdfast/limits.h>
 #include <holdfast/op.h>
 
 #include <event2/event.h>
@@ -255,9 +259,20 @@ void rpc_defer(struct call *call, void (*next)(struct call *))
     evtimer_add(call->rpc->timer, &(struct timeval){ 0 });
 }
 
+/* etcd has no limit on leases, and so no error for it. */
+static const struct rpc_error TOO_MANY_LEASES = {
+    GRPC_RESOURCE_EXHAUSTED, "the cluster has reached its limit of 262144 leases"
+};
+_Static_assert(LEASES_MAX == 262144, "TOO_MANY_LEASES names the limit");
+
 bool rpc_failed(struct call *call, uint32_t n_results)
 {
     const struct op *op = &call->op;
+    if (op->err == ERR_TOO_LARGE && op_write_result(op) != NULL &&
+        command_has_type(blob_slice(op->write.command), COMMAND_SET_LEASE)) {
+        rpc_fail(call, TOO_MANY_LEASES);
+        return true;
+    }
     if (op->err != OK) {
         call_fail_op(call);
         return true;

@@ -1,10 +1,15 @@
 #!/usr/bin/env python3
 """Leases and keys with a time to live over HTTP. test_lease_expiry.py adds faults."""
+import base64
 import dataclasses
 import json
+import struct
 import time
+import unittest
 
+from support import commands
 from support.cluster import SharedCluster, holdfast, main, wait_for
+from support.etcd_programs import single_node
 from support.releases import run
 
 op = holdfast.op
@@ -198,6 +203,39 @@ class Leases(SharedCluster):
             response = node.request("POST", "/leases", body)
             self.assertEqual(response.status, 400, body)
             self.assertIn("curl", response.json()["error"]["hint"])
+
+
+class Limit(unittest.TestCase):
+    LEASES_MAX = 262144
+
+    def fill(self, node):
+        """Creates the leases by an import, which is much quicker than granting each one."""
+        def step(action, items=b""):  # see src/wire/command/command_import.c
+            command = struct.pack("<BB6xQQQ", 18, action, 1, 0, 1) + items
+            response = node.request("POST", "/import", json.dumps({"step_b64": base64.b64encode(command).decode()}), {}, 120)
+            self.assertEqual(response.status, 200, response)
+        begin, append, set_leases, finish = 1, 4, 6, 7
+        step(begin)
+        ids = range(1, self.LEASES_MAX)
+        for at in range(0, len(ids), 2000):
+            step(set_leases, b"".join(struct.pack("<QQ", i, 3600_000) for i in ids[at:at + 2000]))
+        step(append)
+        step(finish)
+
+    def test_the_limit_is_named_and_spares_keys_with_a_ttl(self):
+        node = self.enterContext(single_node())
+        self.fill(node)
+        last = grant(node, "1h")
+        for path, body in (("/leases", {"ttl": "1h"}), ("/locks/a?ttl=1h", None),
+                           ("/v3/lease/grant", {"TTL": 3600}), ("/v3/lock/lock", {"name": "YQ=="})):
+            with self.subTest(path):
+                response = node.request("POST", path, body and json.dumps(body))
+                self.assertIn(f"the cluster has reached its limit of {self.LEASES_MAX} leases", response.body.decode())
+        self.assertRegex(commands.run("doctor", f"--endpoints={node.url}", "--timeout=60s").stdout,
+                         r"(?s)has turned clients away.*holdfast lease list")
+        self.assertEqual(node.put("a", b"1", "?ttl=1h").status, 200)
+        self.assertEqual(node.request("DELETE", f"/leases/{last}").status, 200)
+        grant(node, "1h")
 
 
 if __name__ == "__main__":

@@ -11,7 +11,6 @@
 
 #include <holdfast/command_lease.h>
 #include <holdfast/err.h>
-#include <holdfast/grpc.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/new_credentials.h>
@@ -27,12 +26,6 @@ enum {
     TTL_MIN_S = 2,
     RENEWALS_MAX = 1024, /* The most keepalives that one stream may have in flight to the leader. */
 };
-
-/* etcd has no limit on leases, and so no error for it. */
-static const struct rpc_error TOO_MANY_LEASES = {
-    GRPC_RESOURCE_EXHAUSTED, "the cluster has reached its limit of 262144 leases"
-};
-_Static_assert(LEASES_MAX == 262144, "TOO_MANY_LEASES names the limit");
 
 static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
 {
@@ -59,10 +52,6 @@ static void on_granted(struct call *call)
      * only if its TTL or owner differs, and otherwise succeeds without creating anything.  Report
      * both cases with etcd's error. */
     bool differs = call->op.err == ERR_BAD_REQUEST;
-    if (call->op.err == ERR_TOO_LARGE) {
-        rpc_fail(call, TOO_MANY_LEASES);
-        return;
-    }
     if (!differs && rpc_failed(call, 1))
         return;
     if (differs || !call->op.write.result->results[0].created)
