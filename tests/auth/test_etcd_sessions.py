@@ -150,6 +150,18 @@ class Sessions(unittest.TestCase):
         self.assertEqual(self.status("Put", writer, key=b"a/2", lease=1), OK)
         self.assertEqual(self.status("LeaseRevoke", writer, ID=1), OK)
 
+    def test_the_lease_of_a_key_with_a_ttl_needs_permission_for_that_key(self):
+        owner, reader = self.user(b"owner", prefix(b"a")), self.user(b"reader", prefix(b"a", 0), prefix(b"b"))
+        stranger = self.user(b"stranger", prefix(b"b"))
+        expect_status(self.node.put("a/1", b"", "?ttl=1h"), 200)
+        lease = self.root("Range", key=b"a/1")["kvs"][0]["lease"]
+        for token in reader, stranger:
+            self.assertEqual([self.status(method, token, ID=lease) for method in ("LeaseKeepAlive", "LeaseRevoke")], [DENIED] * 2)
+            self.assertNotEqual(self.status("Put", token, key=b"b/1", lease=lease), OK)
+            self.assertNotEqual(self.status("LeaseGrant", token, ID=lease, TTL=3600), OK)
+        self.assertEqual([self.status("LeaseTimeToLive", token, ID=lease, keys=True) for token in (reader, stranger)], [OK, DENIED])
+        self.assertEqual([self.status(method, owner, ID=lease) for method in ("LeaseKeepAlive", "LeaseRevoke")], [OK] * 2)
+
     def test_a_watch_survives_a_client_that_pauses(self):
         """The client stops reading a stream, a whole connection, or a response of the gateway."""
         watches = [channel.open(WATCH, token=ROOT).send(create_request={"key": b"k"})

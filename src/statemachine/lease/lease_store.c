@@ -77,8 +77,8 @@ struct leases {
 /* These limits keep the time for one log entry short.  All nodes must use the same numbers. */
 enum {
     TIMED_PER_ENTRY = 4096, /* The most leases that one entry makes LEASE_TIMED. */
-    REMOVED_PER_ENTRY =
-        512, /* The most unused own leases that an entry without operations removes. */
+    /* The most unused own leases that an entry without operations removes. */
+    REMOVED_PER_ENTRY = 512,
     /* A COMMAND_EXPIRE stops after this many keys, or once its keys have this many bytes. */
     EXPIRED_PER_ENTRY = 512,
     EXPIRED_BYTES_PER_ENTRY = 64 * 1024,

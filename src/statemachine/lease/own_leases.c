@@ -10,7 +10,7 @@
  * A transaction that deletes a key may still fail, and the rollback must then give the key its old
  * deadline back.  So a lease that loses its key is only marked as *unused*, and is removed after
  * the log entry.  One entry can delete millions of keys, so the unused leases are not listed in
- * memory. They form a stack that is linked through their own rows.  That needs no disk space, so
+ * memory.  They form a stack that is linked through their own rows.  That needs no disk space, so
  * deletes work on a full disk.  A rollback undoes the newest change first, so it always needs the
  * lease at the top of the stack. */
 #include "own_leases.h"
