@@ -276,7 +276,8 @@ static void on_watched(struct call *call)
     if (may_be_next(waiter, &call->op.watch.changes) || call->op.err == ERR_COMPACTED ||
         waiter->polls)
         waiter->needs_scan = true;
-    /* Each change of a semaphore's queue wakes all its waiters, which must not all renew then. */
+    /* With a limit above 1, each change of the queue wakes all waiters.  They must not all renew
+     * their leases each time. */
     bool is_idle_change = call->op.watch.changes.size > 0 && !waiter->needs_scan;
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);

@@ -57,10 +57,9 @@ struct lock_waiter {
      * clients expect.  If false, a key counts only if a client wrote it in order to request this
      * lock. */
     bool counts_all_keys;
-    /* The waiter holds the lock once fewer than this many keys are ahead of its own.  The default
-     * is
-     * 1.  A higher limit, up to LOCK_HOLDERS_MAX, needs `ttl_ms`, and excludes `counts_all_keys`.
-     */
+    /* The waiter holds the lock once fewer than this many keys are ahead of its own.  By default,
+     * the limit is 1.  For a higher limit, up to LOCK_HOLDERS_MAX, `ttl_ms` must be set and
+     * `counts_all_keys` must be false. */
     uint32_t limit;
     uint64_t lease;
     /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
@@ -99,11 +98,11 @@ struct lock_waiter {
      * keys exist, the waiter cannot hold the lock. */
     struct key_ahead {
         uint64_t position;
-        uint64_t named_lease,
-            bound_lease; /* The lease in the key's name, and the key's real lease. */
+        uint64_t named_lease; /* The lease in the key's name. */
+        uint64_t bound_lease; /* The lease to which the key is attached. */
     } *ahead;
-    struct blob
-        *prefix_end; /* With a `limit` above 1, the first key after all keys of the queue. */
+    /* With a `limit` above 1, the first key after all keys of the queue. */
+    struct blob *prefix_end;
     /* With a `limit` above 1, how many keys of the queue were deleted since the latest listing. */
     uint64_t n_deleted;
     uint64_t renewed_ms; /* When the waiter entered the queue, or last began to renew its lease. */

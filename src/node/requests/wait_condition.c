@@ -2,6 +2,7 @@
  * finds the keys whose changes can make that program succeed. */
 #include "wait_condition.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/checksum.h>
 #include <holdfast/command_header.h>
 #include <holdfast/command_program.h>
@@ -118,6 +119,29 @@ static struct wake_range range_of(const struct kv_op *op, bool on_put, bool on_d
                                 .bytes = bytes };
 }
 
+/* Returns the range for a guard that does not hold.  Only a delete can lower a count, and only a
+ * put can raise a count.  So the holders of a semaphore wake no waiter by renewing their keys. */
+static struct wake_range range_of_guard(const struct kv_op *guard)
+{
+    bool counts = guard->aspect == ASPECT_COUNT;
+    bool needs_fewer =
+        counts && (guard->relation == RELATION_LT || guard->relation == RELATION_LTE);
+    bool needs_more = counts && (guard->relation == RELATION_GT || guard->relation == RELATION_GTE);
+    return range_of(guard, !needs_fewer, !needs_more);
+}
+
+/* Returns the range of the claims under `to` on the jobs that begin with `jobs`.  Many queues may
+ * share one `to`, and the end of a claim must wake only the waiters of its own queue. */
+static struct wake_range range_of_claims(struct slice to, struct slice jobs)
+{
+    unsigned char buf[KEY_SIZE_MAX];
+    jobs.size = min_u64(jobs.size, KEY_SIZE_MAX - to.size);
+    slice_copy(slice_copy(buf, to), jobs);
+    const struct kv_op claims = { .scope = SCOPE_PREFIX,
+                                  .key = slice_of(buf, to.size + jobs.size) };
+    return range_of(&claims, false, true);
+}
+
 uint32_t wait_condition_ranges(const struct wait_condition *condition, uint32_t failed_op,
                                struct wake_range out[WAKE_RANGES_MAX])
 {
@@ -129,7 +153,7 @@ uint32_t wait_condition_ranges(const struct wait_condition *condition, uint32_t 
         return 0;
     const struct kv_op *failed = &tests[failed_op];
     if (failed->type == KV_GUARD) {
-        out[0] = range_of(failed, true, true);
+        out[0] = range_of_guard(failed);
         return 1;
     }
     /* An earlier pop of a shorter prefix may have taken the failed pop's job.  A new key anywhere
@@ -141,6 +165,8 @@ uint32_t wait_condition_ranges(const struct wait_condition *condition, uint32_t 
     out[0] = range_of(widest, true, false);
     if (failed->to.size == 0)
         return 1;
-    out[1] = range_of(&(struct kv_op){ .scope = SCOPE_PREFIX, .key = failed->to }, false, true);
+    /* A test for 0 jobs belongs to a batch that may itself delete claims (see test_for_pop).  Which
+     * claim such a batch deletes can depend on the claims of other queues. */
+    out[1] = range_of_claims(failed->to, failed->number > 0 ? widest->key : slice_of(NULL, 0));
     return 2;
 }

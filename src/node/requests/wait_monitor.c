@@ -11,11 +11,16 @@
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/kv.h>
+#include <holdfast/limits.h>
 #include <holdfast/statemachine.h>
 
-/* A test that has not ended after this time counts as if the condition held.  The attempt that
- * follows lets the leader decide, which helps if this node lags or is busy with reads. */
-enum { TEST_TIMEOUT_MS = 5000 };
+/* A test that times out counts as if the condition held, so an attempt follows, and the leader
+ * decides.  That is useful if the test must wait for this node to catch up.
+ *
+ * Any other test waits only for processor time, and may take as long as a request may wait.  With a
+ * shorter timeout, a node that is busy with slow conditions would put them into the log, where they
+ * would keep all nodes busy. */
+enum { LAGGING_TEST_TIMEOUT_MS = 5000, TEST_TIMEOUT_MS = WATCH_WAIT_MAX_MS };
 
 static void change_state(struct wait_monitor *monitor, enum monitor_state state)
 {
@@ -116,6 +121,8 @@ static void on_tested(struct op *op)
     struct wait_monitor *monitor = op->user;
     if (op->err == ERR_NOT_READY)
         wait_monitor_set_not_ready(monitor, op->write.result);
+    else if (atomic_load_explicit(&op->cancelled, memory_order_relaxed))
+        monitor->state = MONITOR_UNKNOWN;
     else
         monitor->state = MONITOR_READY;
     op_clear(op);
@@ -128,11 +135,12 @@ void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint
     /* A follower may learn of a commit only with the next heartbeat.  A linearizable read makes the
      * leader send one at once. */
     bool lags = statemachine_revision(node->sm) < min_revision;
+    uint64_t timeout_ms = lags ? LAGGING_TEST_TIMEOUT_MS : TEST_TIMEOUT_MS;
     stop_watching(monitor);
     monitor->state = MONITOR_TESTING;
     monitor->test =
         (struct op){ .type = OP_WRITE,
-                     .deadline_ms = node_now(node) + TEST_TIMEOUT_MS,
+                     .deadline_ms = node_now(node) + timeout_ms,
                      .client = client,
                      .credential.kind = CREDENTIAL_NODE,
                      .read = { .consistency = lags ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE,
@@ -141,6 +149,11 @@ void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint
                      .done = on_tested,
                      .user = monitor };
     reads_submit(node, &monitor->test);
+}
+
+void wait_monitor_cancel_test(struct wait_monitor *monitor)
+{
+    atomic_store_explicit(&monitor->test.cancelled, true, memory_order_relaxed);
 }
 
 void wait_monitor_fini(struct wait_monitor *monitor)

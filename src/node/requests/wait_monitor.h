@@ -65,6 +65,8 @@ struct wait_monitor {
 /* Begins a test of the condition, once this node has applied `min_revision`.  The test shares the
  * processor time of the large reads of `client`.  Call in any state except MONITOR_TESTING. */
 void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint64_t client);
+/* Makes the test end soon, usually in MONITOR_UNKNOWN.  Call in MONITOR_TESTING. */
+void wait_monitor_cancel_test(struct wait_monitor *monitor);
 /* Begins to watch for a change after monitor->revision.  Call in MONITOR_NOT_READY. */
 void wait_monitor_watch(struct wait_monitor *monitor);
 /* Call in MONITOR_READY before attempts to apply writes, which may make the condition false. */

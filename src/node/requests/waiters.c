@@ -80,8 +80,7 @@ struct waiter {
     raft_id follower; /* The follower that has forwarded the attempt, or 0. */
     uint64_t weight;  /* What an attempt counts against ATTEMPTS_BYTES_MAX. */
 
-    /* The token and the idempotency key in the command's header.  The key points into the command.
-     */
+    /* The token and the idempotency key of the command.  The key points into the command. */
     uint64_t token;
     struct slice idempotency_key;
     uint64_t auth_epoch; /* The value of waiters.auth_epoch when the permissions were checked. */
@@ -93,8 +92,7 @@ struct waiter {
 TAILQ_HEAD(waiter_list, waiter);
 
 struct line {
-    /* This field must come first, because on_monitor_change casts its argument to `struct line *`.
-     */
+    /* This field must come first, because on_monitor_change casts a monitor to its line. */
     struct wait_monitor monitor;
     RB_ENTRY(line) by_condition;
     TAILQ_ENTRY(line) due_link;
@@ -119,11 +117,10 @@ struct waiters {
     struct waiter_list all; /* Linked through `scan_link`.  The first waiter is checked next. */
     uint32_t n, n_forwarded;
     uint64_t next_sequence;
-    /* The total weight of the attempts in flight, and that of the forwarded attempts in any state.
-     */
-    uint64_t attempts_weight, forwarded_weight;
-    uint64_t scan_ms;     /* The time at which the next check of all waiters begins. */
-    uint32_t n_unscanned; /* How many waiters the current check has still to visit. */
+    uint64_t attempts_weight;  /* The total weight of the attempts in flight. */
+    uint64_t forwarded_weight; /* The total weight of the forwarded attempts, in any state. */
+    uint64_t scan_ms;          /* The time at which the next check of all waiters begins. */
+    uint32_t n_unscanned;      /* How many waiters the current check has still to visit. */
     /* `auth_epoch` grows whenever roles or tokens may have changed.  `auth_version` is the last
      * value of statemachine_auth_version that was seen. */
     uint64_t auth_epoch, auth_version;
@@ -304,6 +301,8 @@ static bool may_attempt(const struct waiters *all)
     return all->attempts_weight < memory_budget(ATTEMPTS_BYTES_MAX);
 }
 
+/* Records in its line that the attempt `op` has ended.  `is_lost` is true if the attempt was not
+ * ready after all, usually because another request was faster. */
 static void note_in_line(struct line *line, const struct op *op, bool is_lost)
 {
     line->n_attempting--;
@@ -410,6 +409,9 @@ static void step_line(struct node *node, struct line *line)
 {
     struct wait_monitor *monitor = &line->monitor;
     struct waiter *first = TAILQ_FIRST(&line->waiters);
+    /* A line without waiters counts against no client's limits, so its test must not go on. */
+    if (monitor->state == MONITOR_TESTING && first == NULL)
+        wait_monitor_cancel_test(monitor);
     if (monitor->state == MONITOR_TESTING || line->n_attempting > 0)
         return;
     /* A forwarded attempt shows that a follower has seen the condition hold.  The attempt needs an
@@ -562,6 +564,9 @@ static void check_waiter(struct node *node, struct waiter *waiter)
     /* The root token is not stored in the replicated state, so it can become invalid without a
      * change of statemachine_auth_version. */
     enum err err = op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
+    /* A stopping node ends the watches of its lines, but a line may be in a slow test instead. */
+    if (node->modes.stopping)
+        err = ERR_SHUTTING_DOWN;
     if (err != OK || is_cancelled(waiter)) {
         fail(waiter, err != OK ? err : ERR_OVERLOADED);
     } else if (may_attempt(node->waiters) &&
@@ -627,8 +632,7 @@ void waiters_run(struct node *node)
         all->auth_version = statemachine_auth_version(node->sm);
         all->auth_epoch++;
     }
-    /* The periodic check gets at most half of the processor time, so that it never stops the lines.
-     */
+    /* The periodic check gets at most half of the processor time, and the lines get the rest. */
     uint64_t half = node->work / 2;
     node->work -= half;
     scan(node);

@@ -310,6 +310,66 @@ TEST(the_operations_before_a_pop_count_but_do_not_hold_up_other_waiters)
     cluster_free(cluster);
 }
 
+TEST(changes_that_cannot_make_a_condition_hold_cause_no_test)
+{
+    struct request pop, slot;
+    const struct kv_op is_empty = { KV_GUARD,    SCOPE_PREFIX,           slice_text("c/"),
+                                    .number = 1, .aspect = ASPECT_COUNT, .relation = RELATION_LT };
+    start(18);
+    write_and_settle(BATCH(on_key(KV_SET, "c/other/1"), on_key(KV_SET, "c/other/2")));
+    submit(&pop, follower, BATCH(CLAIM), LONG_MS);
+    cluster_run(cluster, SETTLE_MS);
+    uint64_t reads = stats_of(follower)->reads;
+    write_and_settle(BATCH(on_key(KV_DELETE, "c/other/1"))); /* a claim of another queue */
+    ck_assert_uint_eq(stats_of(follower)->reads, reads);
+
+    submit(&slot, follower, if_then(is_empty, on_key(KV_SET, "x")), LONG_MS);
+    cluster_run(cluster, SETTLE_MS);
+    reads = stats_of(follower)->reads;
+    write_and_settle(BATCH(on_key(KV_SET, "c/other/2")));
+    ck_assert_uint_eq(stats_of(follower)->reads, reads);
+    write_and_settle(BATCH(on_key(KV_DELETE, "c/other/2")));
+    ck_assert(await(&slot) == OK && !slot.result.otherwise && !pop.done);
+    cluster_free(cluster);
+}
+
+static void pause_follower(struct op *op)
+{
+    cluster_pause(cluster, follower, 10 * 1000);
+    op_clear(op);
+}
+
+/* The pause stands for a node that is so busy with reads that the tests have to wait. */
+TEST(slow_tests_of_conditions_cause_no_log_entries)
+{
+    enum { WAITERS = 500 };
+    static struct request waiters[WAITERS];
+    start(19);
+    for (uint32_t i = 0; i < WAITERS; i++) {
+        const struct kv_op never = { KV_GUARD, .key = slice_text("n"), .aspect = ASPECT_VERSION,
+                                     .relation = RELATION_EQ, .number = 2 + i };
+        submit(&waiters[i], follower, if_then(never, APPEND), LONG_MS);
+    }
+    cluster_run(cluster, 1000);
+    uint64_t forwarded = stats_of(follower)->forwarded_out;
+    /* This read ends in the iteration of the event loop in which the put wakes the waiters. */
+    struct node *node = cluster_node(cluster, follower);
+    struct op read = { .type = OP_BARRIER,
+                       .deadline_ms = cluster_now(cluster) + ATTEMPT_MS,
+                       .read.min_revision = statemachine_revision(node_statemachine(node)) + 1,
+                       .done = pause_follower };
+    node_submit(node, &read);
+    cluster_run(cluster, SETTLE_MS);
+    write_and_settle(BATCH(on_key(KV_SET, "n")));
+    cluster_run(cluster, 1000);
+    ck_assert_uint_gt(stats_of(follower)->reads_waiting, 0);
+    cluster_run(cluster, 15 * 1000);
+    ck_assert_uint_eq(stats_of(follower)->forwarded_out, forwarded);
+    ck_assert_uint_eq(stats_of(follower)->reads_waiting, 0);
+    ck_assert_uint_eq(count_done(waiters, WAITERS), 0);
+    cluster_free(cluster);
+}
+
 /* ---- how a wait ends */
 
 TEST(when_the_time_is_up_the_request_is_applied_as_it_is)
