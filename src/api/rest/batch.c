@@ -19,6 +19,7 @@
 #include <holdfast/json.h>
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
+#include <holdfast/op.h>
 #include <holdfast/slice.h>
 
 #include <cjson/cJSON.h>
@@ -117,6 +118,15 @@ static void batch_reply(struct call *call)
     struct command command;
     struct json out;
 
+    /* The node reports a cancelled wait as ERR_OVERLOADED.  A client that has closed only its
+     * sending side still reads the response, and must learn the real reason. */
+    if (op_waits(&call->op) && call->hung_up && call->op.err == ERR_OVERLOADED &&
+        call->op.outcome == OUTCOME_NOT_APPLIED) {
+        call_fail_outcome(call, OUTCOME_NOT_APPLIED, ERR_OVERLOADED,
+                          "keep both directions of the connection open until the response arrives",
+                          "the wait has ended, because the client has closed its sending side");
+        return;
+    }
     if (call_op_failed(call))
         return;
     /* The response repeats each operation's type and key.  Decode them from the command, because

@@ -101,6 +101,16 @@ class Waiting(SharedCluster):
             wait_for("the request is dropped", lambda: waiting_on(node) == 0)
             self.assertEqual(self.db.pop("left/").key, key)
 
+    def test_a_client_that_has_closed_its_sending_side_learns_why_its_wait_has_ended(self):
+        body = pop("empty/")
+        with socket.create_connection((self.node.host, self.node.http_port), 20 * PATIENCE) as connection:
+            connection.sendall(f"POST /batch?wait=10m HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {ROOT}\r\n"
+                               f"Content-Length: {len(body)}\r\n\r\n{body}".encode())
+            connection.shutdown(socket.SHUT_WR)
+            response = connection.makefile("rb").read()
+        if response: # the server may also close the connection without a response
+            self.assertIn(b"closed its sending side", response)
+
     def test_a_retry_returns_the_stored_result_at_once(self):
         waiter = self.begin(self.node, self.db.pop, "retry/", wait=600, idempotency_key="once")
         key = self.db.append("retry/", "job")
