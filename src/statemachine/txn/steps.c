@@ -825,8 +825,8 @@ static bool sees_latest_keys(const struct step *step)
     const struct statemachine *sm = step->sm;
     if (step->run->n_hidden > 0)
         return false;
-    return step->run == sm->run ||
-           (step->run->revision == sm->mvcc.revision && !statemachine_is_applying(sm));
+    bool is_applying = sm->run->revision != 0 || sm->mvcc.unfinished_changes > 0;
+    return step->run == sm->run || (step->run->revision == sm->mvcc.revision && !is_applying);
 }
 
 /* Runs a KV_POP, which takes the first job from a queue.  If the pop makes a claim, it skips the
