@@ -268,6 +268,14 @@ export async function a_write_whose_response_is_lost_is_applied_once({ db, conne
   equal((await db.get("once")).text, "1");
 }
 
+export async function a_write_that_failed_after_it_was_applied_is_not_repeated({ connect, controlUrl, endpoints, holdfast }) {
+  // test_javascript.py answers a transaction with the error "overloaded" and the outcome "applied".
+  const db = connect([controlUrl, ...endpoints], { followLeader: false });
+  const body = { then: [{ type: "add", key: "twice" }] };
+  equal((await rejects(db.request("POST", "/txn", { body }), holdfast.UnavailableError)).outcome, "applied");
+  equal(await db.get("twice"), undefined);
+}
+
 export async function waiters_and_watches_leave_a_node_that_hangs({ connect, control, endpoints }) {
   const follower = await control("follower"), others = endpoints.filter(url => url !== follower);
   const db = connect(others, { followLeader: false }), moving = connect([follower, ...others], { followLeader: false });

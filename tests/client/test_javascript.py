@@ -47,11 +47,11 @@ def run_script(script, **options):
 
 
 class Control(http.server.SimpleHTTPRequestHandler):
-    """Serves the source tree to the browser, lets a test act on the cluster, and poses as a node for two requests."""
+    """Serves the source tree to the browser, lets a test act on the cluster, and poses as a node for three requests."""
     extensions_map = {".js": "text/javascript", ".mjs": "text/javascript"}
 
-    def reply(self, body, kind="application/json"):
-        self.send_response(200)
+    def reply(self, body, kind="application/json", status=200):
+        self.send_response(status)
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -69,6 +69,8 @@ class Control(http.server.SimpleHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         if self.path.startswith("/batch"): # the write is applied, but its response is lost
             self.server.cluster.wait_leader().request("POST", self.path, body, {"Idempotency-Key": self.headers["Idempotency-Key"]})
+        elif self.path.startswith("/txn"): # a node says this if it lacks the memory for the results of a write
+            self.reply(json.dumps({"error": {"code": "overloaded", "outcome": "applied"}}), status=429)
         else:
             self.reply(json.dumps(getattr(self.server, self.path[1:])()))
 

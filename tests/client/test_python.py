@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import datetime
 import glob
+import http.server
 import math
 import os
 import re
@@ -11,6 +12,7 @@ import shutil
 import signal
 import subprocess
 import tempfile
+import threading
 import unittest
 import concurrent.futures
 
@@ -224,6 +226,23 @@ class Faults(unittest.TestCase):
                     short_timeout.put("a", "1")
                 self.assertEqual(caught.exception.outcome, outcome)
                 node.kill()
+
+    def test_a_write_that_failed_after_it_was_applied_is_not_repeated(self):
+        requests = []
+
+        class NodeWithoutMemoryForResults(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                requests.append(self.path)
+                body = b'{"error": {"code": "overloaded", "outcome": "applied"}}'
+                self.wfile.write(b"HTTP/1.1 429 Too Many Requests\r\nConnection: close\r\nContent-Type: application/json\r\n"
+                                 b"Content-Length: %d\r\n\r\n%s" % (len(body), body))
+
+        node = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), NodeWithoutMemoryForResults))
+        threading.Thread(target=node.serve_forever, args=[0.05], daemon=True).start()
+        self.addCleanup(node.shutdown)
+        with holdfast.Client(f"127.0.0.1:{node.server_port}") as db, self.assertRaises(holdfast.Unavailable) as caught:
+            db.request("POST", "/txn")
+        self.assertEqual((caught.exception.outcome, requests), ("applied", ["/txn"]))
 
 
 class Security(unittest.TestCase):

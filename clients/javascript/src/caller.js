@@ -44,7 +44,8 @@ import { now, settlesBefore, sleepUntil, stopwatch } from "./timers.js";
  * @property {number} waitEnd When the request's `waitMs` is over.
  * @property {number} deadline
  * @property {number} attemptMs How long a node may be silent.  It doubles when an attempt times out.
- * @property {boolean} maybeApplied True once an attempt has ended with the outcome "unknown".
+ * @property {boolean} maybeApplied True once an attempt has failed with the outcome "unknown" or "applied".
+ *   A node reports "applied" if it lacks the memory to send the results of a write.
  */
 
 /** The limits of a node for the parameter `wait`. */
@@ -154,7 +155,7 @@ export class Caller {
         return response;
       } catch (error) {
         if (!(error instanceof HoldfastError)) throw error;
-        call.maybeApplied ||= error.outcome === "unknown";
+        call.maybeApplied ||= error.outcome !== "not_applied";
         this.#throwIfStopped(call);
         if (this.#mayDropKey(call, error)) return this.send({ ...request, kind: "once", waitMs: Math.max(call.waitEnd - now(), 0) });
         const isTransient = error instanceof UnavailableError;

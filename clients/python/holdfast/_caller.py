@@ -143,7 +143,8 @@ class Caller:
                 response = await self._attempt(node, request, headers, attempt_s, deadline)
             except Error as error:
                 self.check_process(_doubtful_outcome(request))
-                maybe_applied = maybe_applied or error.outcome == "unknown"
+                # A node reports "applied" if it lacks the memory to send the results of a write.
+                maybe_applied = maybe_applied or error.outcome != "not_applied"
                 if request.keyed and not request.key and not maybe_applied and _refuses_keys(error):
                     del request.query["idempotency_window"]
                     return await self.send(replace(request, keyed=False, no_retry=True,
@@ -154,7 +155,7 @@ class Caller:
                 unsafe = maybe_applied and request.no_retry
                 if not transient or now() + pause >= deadline or unsafe:
                     self._finished(request, headers, maybe_applied)
-                    if maybe_applied and not _is_stored(error):
+                    if maybe_applied and error.outcome == "not_applied" and not _is_stored(error):
                         error.outcome = "unknown"
                     raise
             else:
