@@ -39,8 +39,9 @@ class Guides(unittest.TestCase):
         self.assertIn(("put", "app/new"), events)
 
     def test_the_commands_of_the_client_guide_work(self):
-        (commands,) = blocks(CLIENTS, "The command line")
+        commands, queue = blocks(CLIENTS, "The command line")
         self.assertRegex(self.paste(commands), r"(?ms)^hello$.*^only one at a time$.* leader .*^0 failed")
+        self.assertRegex(self.paste(queue), r"(?m)^pop tasks/.*: resize 7.png$")
         batch, stale, repeated, reports = blocks(CLIENTS, "HTTP")
         self.assertEqual(json.loads(self.paste(batch))["results"][1]["value"], "1")
         self.cluster.wait_applied()
