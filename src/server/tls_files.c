@@ -47,9 +47,11 @@ static bool check_tokens(const struct options *options, char *why)
 {
     char host[256];
     bool requires_tls = options->tls_cert[0] != '\0' && !options->optional.client_tls;
-    bool is_local = address_is_loopback(options->http_addr, true) &&
-                    address_is_loopback(options->http_listen, true);
-    if (!options->auth || requires_tls || options->insecure || is_local)
+    if (!options->auth || requires_tls || options->insecure)
+        return true;
+    /* This check comes last, because it may have to wait for DNS. */
+    if (address_is_loopback(options->http_addr, true) &&
+        address_is_loopback(options->http_listen, true))
         return true;
     if (options->optional.client_tls)
         return reject(why, "while client-tls is optional, clients can send their tokens in plain "
