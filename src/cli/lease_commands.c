@@ -59,7 +59,13 @@ int client_lease(struct session *session, int argc, char **argv)
                                   print_id);
     }
     bool keeps = strcmp(what, "keepalive") == 0, revokes = strcmp(what, "revoke") == 0;
-    if ((keeps || revokes) && argc == 2 && text_read_id(slice_text(argv[1]), &(uint64_t){ 0 })) {
+    if ((keeps || revokes) && argc == 2) {
+        uint64_t id;
+        if (!text_read_id(slice_text(argv[1]), &id))
+            return usage_error(
+                "\"%.40s\" is not a lease id, which has 16 hexadecimal digits; to see "
+                "the ids, run: holdfast lease list",
+                argv[1]);
         snprintf(path, sizeof path, "/leases/%s%s", argv[1], keeps ? "/keepalive" : "");
         return client_show_parsed(session,
                                   client_request(session, keeps ? "POST" : "DELETE", path, NULL),

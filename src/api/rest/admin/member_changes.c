@@ -204,7 +204,7 @@ static bool read_address(const struct json_value *value, struct member_change *c
     if (!value->present)
         return problem_invalid(problem, "member \"raft_addr\" is missing");
     if (!address_valid(value->text))
-        return problem_set(problem, ERR_BAD_REQUEST, "host:port, as in db4.example.net:9001",
+        return problem_set(problem, ERR_BAD_REQUEST, "write host:port, as in db4.example.net:9001",
                            "%s is not a valid raft address", problem_quote(value->text).text);
     memcpy(change->raft_addr, value->text.data, value->text.size);
     return true;
