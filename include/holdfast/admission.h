@@ -65,12 +65,12 @@ bool admission_identify(struct admission *admission, const char *authorization,
 bool admission_is_root(struct admission *admission, const struct credential *credential,
                        uint64_t now_ms);
 
-/* Returns true if `credential` is an expired login token.  A login token is the token that a user
- * gets for a password.  It expires on this node `login_ttl_ms` after it was issued or last renewed
- * here.
+/* A login token is the token that a user gets for a password.  It expires on this node
+ * `login_ttl_ms` after it was issued or last renewed here.
  *
- * Call admission_renew_login on each use, but only after the node has verified the token.  Both
- * functions ignore other kinds of credential. */
+ * admission_login_expired returns true if `credential` is a login token that has expired.
+ * admission_renew_login renews the token.  Call it on each use of the token, once the node has
+ * verified that the token is genuine.  Both functions ignore other kinds of credential. */
 bool admission_login_expired(const struct admission *admission, const struct credential *credential,
                              uint64_t wall_ms);
 void admission_renew_login(struct admission *admission, const struct credential *credential,
@@ -85,9 +85,10 @@ void admission_renew_login(struct admission *admission, const struct credential 
 enum { SEALED_TOKEN_MAX = 292 }; /* The maximum size of an encrypted token, in bytes. */
 
 /* Encrypts the token from the Authorization header `authorization`, for use in a cookie.
- * `credential` must be the result of admission_identify for that header.  Except for a root token,
- * the node must already have verified `credential`, which fills in the salt for the encryption key.
- * The caller owns the returned blob.  Returns NULL if memory is exhausted. */
+ * `credential` must be the result of admission_identify for that header.  The encryption needs
+ * `credential->salt`, which the node fills in when it verifies the credential.  So call this only
+ * after that verification, unless the token is a root token.  The caller owns the returned blob.
+ * Returns NULL if memory is exhausted. */
 struct blob *admission_seal(const char *authorization, const struct credential *credential);
 /* Like admission_identify, but takes an encrypted token from a cookie.  Returns false if `sealed`
  * is invalid.
@@ -97,9 +98,10 @@ struct blob *admission_seal(const char *authorization, const struct credential *
  * pointer to `sealed` and matches no identity. */
 bool admission_identify_sealed(struct admission *admission, const struct blob *sealed,
                                uint64_t now_ms, struct credential *out);
-/* Decrypts the token in `credential->sealed`, and fills in `credential` from it.  The decryption
- * key is derived from `stored`, which is the cluster's record of the token `credential->id`.  If
- * decrypting fails, or yields a login token that has expired, `credential` is left unchanged. */
+/* Decrypts the cookie in `credential->sealed`, and fills in `credential` from the token inside.
+ * The caller looks up `credential->id` in the node's state, and passes that record as `stored`.
+ * The record's digest and salt yield the decryption key.  `credential` is left unchanged if
+ * decrypting fails, or if the cookie holds an expired login token. */
 void admission_unseal(struct admission *admission, struct credential *credential,
                       const struct auth_token *stored, uint64_t wall_ms);
 
@@ -135,8 +137,8 @@ void admission_charge(struct admission *admission, uint64_t client_key, uint64_t
 uint64_t admission_bytes_wait_ms(struct admission *admission, uint64_t client_key, size_t own,
                                  uint64_t now_ms);
 bool admission_limits_bytes(const struct admission *admission);
-/* Returns true if any of the four rate limits is set.  If none is, the caller may skip
- * admission_admit and admission_charge. */
+/* Returns true if any limit on requests or bytes per second is set, either for all clients together
+ * or for each client.  If none is, the caller may skip admission_admit and admission_charge. */
 bool admission_has_limits(const struct admission *admission);
 
 /* The next three functions slow down the guessing of tokens, by counting failed authentications for

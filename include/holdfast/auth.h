@@ -41,13 +41,14 @@ enum { AUTH_DIGEST_SIZE = 32, AUTH_SALT_SIZE = 16 };
 
 struct credential {
     enum credential_kind kind;
-    /* The version number of the user's password against which the node has checked this credential.
-     * The node sets it, so that a write fails if the password changes before the write is
+    /* A user's password has a version number.  When the node checks this credential, it stores the
+     * current version here.  A write fails if the version has changed by the time that the write is
      * applied. */
     uint32_t generation;
-    /* True if the node has already verified the token's secret earlier in the same request.  Later
-     * checks then need only `id`.  So a long request, such as a watch or a stream of lease
-     * keepalives, continues after the user's password has changed. */
+    /* True if the node has already verified the token's secret during this API call.  Later checks
+     * then look up the token by `id`, and do not compare the secret.  Otherwise a change of the
+     * user's password would end the user's long-running calls, such as a watch or a stream of lease
+     * keepalives. */
     bool is_confirmed;
     struct {
         /* These fields are set if the credential is a login token, which a user gets in exchange
@@ -67,7 +68,8 @@ struct credential {
      * While this field is set, `id` is the only other field that is known.  The node decrypts the
      * token with node_host.unseal when it checks the credential. */
     const struct blob *sealed;
-    /* A hash of the watch cookie, or 0 if the request has none.  Unlike `sealed`, it stays set
+    /* A hash of the cookie that `sealed` came from, or 0 if the request has no such cookie.
+     * admission.c remembers verified cookies by this hash.  Unlike `sealed`, the hash stays set
      * after the token has been decrypted. */
     uint64_t cookie_key;
 };
@@ -128,9 +130,9 @@ struct auth_role {
     struct auth_permission permissions[ROLE_PERMISSIONS_MAX];
 };
 
-/* An identity, such as a user, as the cluster stores it.  A client proves the identity with a
- * random secret, a password, or a client certificate.  An identity with a password is called a
- * user. */
+/* The cluster's record of one client identity.  The record is called a token however the client
+ * authenticates: with a random secret, a password, or a client certificate.  A token that has a
+ * password is also called a user. */
 struct auth_token {
     uint64_t id;       /* The id is never 0. */
     struct slice name; /* The name of the identity.  No two tokens have the same name. */
@@ -175,8 +177,8 @@ bool auth_token_valid(const struct auth_token *token);
 /* Returns the mask for the area `name`, which is "members", "backup", "auth", "operate" or "all".
  * Returns 0 for any other name. */
 uint32_t auth_area_of(struct slice name);
-/* `area` is a mask of administrative areas, such as "backup".  Returns the area's name if the mask
- * has a single area, and "all" for AREA_ALL.  Returns NULL for any other mask. */
+/* Returns the name of the administrative area whose bit is set in `area`, such as "backup".
+ * Returns "all" for AREA_ALL, and NULL for any other mask that does not have exactly one area. */
 const char *auth_area_name(uint32_t area);
 
 /* ---- what a request needs besides permissions on the keys that it names */

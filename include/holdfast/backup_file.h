@@ -65,9 +65,9 @@ const char *backup_file_check_index(uint64_t index, uint64_t term);
  * beginning of the file.  Does not verify the rest of the file.  Returns false if the file cannot
  * be read, or does not begin like a backup in a known format. */
 bool backup_file_read_position(const char *path, struct backup_position *out);
-/* Returns true unless the file is absent, or is certainly not a backup made by any release of
- * Holdfast.  So it also returns true for a damaged backup, and for a file that this user may not
- * read. */
+/* Returns false if the file does not exist, or does not begin with the magic bytes that backups of
+ * all releases share.  Returns true otherwise, even if the rest of the file is damaged.  Also
+ * returns true if the file cannot be read, for example for lack of permission. */
 bool backup_file_may_be_backup(const char *path);
 
 /* Finds the revision of this backup that `at`, the value of --at, refers to.  If `at` is NULL, that

@@ -28,12 +28,15 @@ enum backup_fate {
     BACKUP_UNREADABLE,
 };
 
-/* Compares two backups by the point in the cluster's history at which each was taken.  Returns
- * BACKUP_EXPIRED if `newest` continues the history of `old`, so that the old backup is no longer
- * needed.  Otherwise returns the reason to keep the old backup. */
+/* Decides whether the backup `newest` can replace the backup `old`.  It can if both have the same
+ * timeline, and the revision of `old` is not higher than that of `newest`.  Returns BACKUP_EXPIRED
+ * in that case, and otherwise the reason to keep `old`. */
 enum backup_fate backup_rotation_compare(struct backup_position old, struct backup_position newest);
 
-/* Sets fates[i] for each of the `n` backups, which must be sorted by name with the newest first.
+/* Decides which of the `n` backups to keep and which to delete, and stores the decision for
+ * backups[i] in fates[i].  `backups` must be in descending order of name, which normally puts the
+ * newest first.
+ *
  * `newest` is the backup that was just made, and may be in the list.  `keep` is the number of
  * backups to keep, including `newest`, and is at least 1. */
 void backup_rotation_decide(const struct stored_backup *backups, size_t n,

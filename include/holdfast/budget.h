@@ -30,15 +30,16 @@
 /* The caller identifies each client by an arbitrary 64-bit number.  This bit is set in the number
  * of an authenticated client, and clear in that of an anonymous one. */
 #define CLIENT_IDENTITY (UINT64_C(1) << 63)
-/* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.
+/* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.  The total
+ * can reach 1.5 times the limit.  With a limit of 24:
  *
- * The total can reach 1.5 times the limit.  Authenticated clients may hold the whole limit, and
- * anonymous clients another eighth of it.  Each group may also exceed its share by a third, and 9/8
- * * 4/3 = 1.5.
+ *   authenticated clients   the whole limit, 24, plus an overdraft of a third   32
+ *   anonymous clients       an eighth of it, 3, plus an overdraft of a third     4
+ *   total                                                                       36
  *
  * There is one exception.  Anonymous clients may have taken more than an eighth before the
- * authenticated clients arrived.  The total can then exceed `ceiling` until the anonymous clients
- * are evicted. */
+ * authenticated clients arrived.  The total can then exceed `ceiling` until the caller evicts
+ * anonymous clients. */
 #define BUDGET_BELOW(ceiling) ((ceiling) / 3 * 2)
 
 struct budget {
@@ -47,9 +48,9 @@ struct budget {
     RB_HEAD(budget_clients, budget_holder) clients;
     struct budget_pool {
         uint64_t used;
-        /* True if a client with a small share of the pool has asked for an amount that would take
-         * the pool over its limit.  The client with the largest share must then release part of it.
-         * Cleared when the pool is within its limit again. */
+        /* True if the pool was too full for a request from a small client, one with at most half as
+         * much as the largest client.  The largest client must then give up some of what it holds.
+         * The flag is cleared when the pool is within its limit again. */
         bool contested;
         RB_HEAD(budget_amounts, budget_holder) amounts;
     } identities, anonymous;
@@ -67,15 +68,18 @@ uint64_t budget_held(struct budget *budget, uint64_t client);
 
 struct budget_victim {
     uint64_t client, held;
-    /* How much must be freed now to get back to the limit.  0 if nothing needs to be freed. */
+    /* How much the caller must free now, from this client or others, to get back to the limit.  0
+     * if nothing needs to be freed. */
     uint64_t excess;
 };
-/* Returns the client that the caller should evict first, and how much that client holds.
- *
- * The victim is normally the authenticated client that holds the most.  It is the largest anonymous
- * client instead if two conditions hold: the anonymous clients together hold more than their
- * guaranteed share (an eighth of the limit), and the authenticated clients have not overdrawn the
- * limit. */
+/* Returns the client that the caller should evict first, and how much of the resource that client
+ * holds.  The victim is the largest holder in one of the two groups of clients.  The first rule
+ * that applies selects the group:
+ *   1. The authenticated clients, if they together exceed the limit and their pool is
+ *      `contested`, which means that a small holder has asked for more than was left.
+ *   2. The anonymous clients, if they together hold more than an eighth of the limit, or if
+ *      the authenticated clients hold nothing.
+ *   3. The authenticated clients. */
 struct budget_victim budget_victim(struct budget *budget);
 
 #endif

@@ -348,7 +348,7 @@ enum holdfast_op_type {
      * operation's `key`.  If `extras->to` is set, the item is marked as taken instead of
      * deleted. */
     HOLDFAST_OP_POP,
-    HOLDFAST_OP_TOUCH, /* Restarts the key's time to live at `ttl_ms`, as holdfast_touch does. */
+    HOLDFAST_OP_TOUCH, /* Makes the key expire `ttl_ms` from now, as holdfast_touch does. */
     /* Like HOLDFAST_OP_ADD, but fails if the sum is below `extras->min` or above `extras->max`.
      * Its result has the type HOLDFAST_OP_ADD. */
     HOLDFAST_OP_ADD_WITHIN,
@@ -564,8 +564,8 @@ struct holdfast_op {
      *   - pop with `extras->to`: the value of the key that the pop creates under the prefix `to`.
      */
     struct holdfast_bytes value;
-    /* If true, the whole batch fails unless the key is at `if_revision`.  A condition is not
-     * allowed on an operation with a prefix or with `extras`, nor in a transaction. */
+    /* If true, the whole batch fails unless the key's revision equals `if_revision`.  Must be false
+     * if the operation has a prefix, has `extras`, or is part of a transaction. */
     bool conditional;
     union {
         uint64_t if_revision;
@@ -713,8 +713,8 @@ struct holdfast_result *holdfast_txn_json(struct holdfast *db, struct holdfast_b
 
 /* ---- information about nodes, and other requests */
 
-/* Returns the Raft state and counters of one node in `status`.  Set `call->node` to choose the
- * node. */
+/* Returns the Raft state and counters of one node in the result's `status`.  Set `call->node` to
+ * choose the node. */
 struct holdfast_result *holdfast_status(struct holdfast *db, const struct holdfast_call *call);
 /* Returns the cluster's members in the result's `members`.  The handle `db` also remembers their
  * addresses for later calls, unless it was opened with `only_endpoints`. */

@@ -15,9 +15,9 @@
  *     guard (a transaction's condition) compares.  Anything unlisted fails to decode.
  *   - To allow a combination of existing fields that used to be invalid, give the combination
  *     its own bit in `enum field`.
- *   - Some commands are not lists of operations.  To give such a command a new form, add a new
- *     command type.
- *   - For a new limit or rule, add a member to struct version_rules.  The code that enforces
+ *   - The table tracks fields only for the operations of a transaction.  To change the format
+ *     of another command, such as COMMAND_SET_LEASE, add a new command type.
+ *   - For a new limit or rule, add a field to struct version_rules.  The code that enforces
  *     the rule reads it from version_rules(statemachine_version(sm)).
  *
  * Request handlers need not check the version.  command_decode computes the version that a command
@@ -26,9 +26,10 @@
  * which also covers the writes that nodes issue themselves.  Reads need no version, because they do
  * not enter the log.
  *
- * Nothing checks the version of the state's rows, of stored results, or of messages to peers.  So a
- * new format for any of these may be used only by a new command, or when a new member of struct
- * version_rules allows it. */
+ * No such check protects the state's rows, stored results, or messages to peers.  If you give one
+ * of these a new format, you must keep that format from appearing before the upgrade is finalized.
+ * Either let only a new command produce the format, or enable it with a new field of struct
+ * version_rules. */
 #ifndef HOLDFAST_CLUSTER_VERSION_H
 #define HOLDFAST_CLUSTER_VERSION_H
 

@@ -94,9 +94,9 @@ struct command {
     uint16_t version;
     /* The id of the token with whose permissions the command runs, or 0 if it has no token. */
     uint64_t as;
-    /* The version number of the password of the user `as`, at the time when a node accepted the
-     * command.  Each new password raises that number.  If the password changes before the entry is
-     * applied, the command is refused. */
+    /* The token `as` may stand for a user with a password.  This is the version number that the
+     * password had when a node accepted the command.  Each new password raises the number.  If the
+     * password changes before the entry is applied, the command is refused. */
     uint32_t generation;
     /* True if a node itself, or the holder of its root token, issued the command.  Such a command
      * needs no permission. */
@@ -111,9 +111,9 @@ struct command {
     struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
     uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
     uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */
-    /* The two limits that a COMMAND_LIMITS sets, in bytes.  `charge_limit` caps the running total
-     * of the disk space that writes may need.  `quota` caps the size of the current keys and
-     * values. */
+    /* The two limits that a COMMAND_LIMITS sets, in bytes.  Each write is charged the most disk
+     * space that it can need, and `charge_limit` caps the sum of all charges so far.  `quota` caps
+     * the size of the current keys and values. */
     uint64_t charge_limit, quota;
     struct import_step import;
     /* A COMMAND_SET_LEASE fills all of `lease`, a COMMAND_END_LEASE fills `id` and `granted`, and

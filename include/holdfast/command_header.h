@@ -9,12 +9,15 @@
 #include <holdfast/command_idempotency.h>
 #include <holdfast/slice.h>
 
-/* Returns a copy of the command with the requester's token id in its header.  The copy may be
- * larger than COMMAND_SIZE_MAX.
+/* Returns a copy of the command whose header says who has requested it.  The copy may be larger
+ * than COMMAND_SIZE_MAX.
  *
- * When the entry is applied, each node checks the command against that token's permissions.  It
- * also refuses the command if the user's password no longer has the version number `generation`.
- * Token 0 skips the check of permissions, and means that a node itself vouches for the command. */
+ * `token` is the id of the requester's token or user account.  Each node checks the requester's
+ * permissions when it applies the command.  A `token` of 0 skips that check, and means that a node
+ * itself vouches for the command.
+ *
+ * `generation` is the version number of the user's password.  If the password has changed by the
+ * time the command is applied, the command is refused. */
 struct blob *command_encode_as_user(uint64_t token, uint32_t generation, struct slice command);
 /* Returns the command without its header.  If it has no valid header, returns the whole command. */
 struct slice command_body(struct slice command);

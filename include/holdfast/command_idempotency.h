@@ -48,7 +48,7 @@ struct idempotency_row {
     uint64_t owner;
     struct slice key;
     uint64_t fingerprint;
-    /* When the result was stored, by the clock in struct idempotency_clock below. */
+    /* The time at which the result was stored, measured by struct idempotency_clock. */
     uint64_t since_ms;
     uint32_t window_ms;
     struct slice result; /* The encoded result of the write, for result_decode. */
@@ -58,8 +58,8 @@ struct idempotency_row {
  * between the time stamps of log entries, but only within one term.  So a new leader with a
  * different wall clock cannot expire results early. */
 struct idempotency_clock {
-    /* `elapsed_ms` is the clock's value at a certain log entry.  `term` is that entry's term, and
-     * `stamp_ms` is its wall-clock time. */
+    /* These fields describe the log entry that last updated the clock.  `elapsed_ms` is the clock's
+     * value at that entry, `term` is the entry's term, and `stamp_ms` is its wall-clock time. */
     uint64_t elapsed_ms;
     raft_term term;
     uint64_t stamp_ms;

@@ -1,8 +1,9 @@
-/* command_import.h - the commands by which `holdfast etcd-import` copies an etcd cluster, with
- * etcd's own revisions (docs/internals/MVCC.md, "Imports").
+/* command_import.h - the commands by which `holdfast etcd-import` copies an etcd cluster.  Each key
+ * keeps the revision numbers that it has in etcd (docs/internals/MVCC.md, "Imports").
  *
- * An import is a sequence of steps.  It begins, loads etcd's keys as of one revision, then
- * appends etcd's later changes until it has caught up, and finishes. */
+ * An import is a sequence of commands, called steps.  After IMPORT_BEGIN, IMPORT_LOAD steps copy
+ * etcd's keys as of one revision.  IMPORT_APPEND steps then replay etcd's later changes until the
+ * copy has caught up.  IMPORT_FINISH ends the import. */
 #ifndef HOLDFAST_COMMAND_IMPORT_H
 #define HOLDFAST_COMMAND_IMPORT_H
 
@@ -12,26 +13,28 @@
 #include <holdfast/slice.h>
 
 enum import_action {
-    /* Starts an import session.  From then on, clients cannot access keys, and steps of earlier
-     * sessions are refused.  `revision` is etcd's current revision.  With a `revision` of 0, the
-     * new session does not start a new import, but takes over one that is already under way. */
+    /* Starts a session, which is one run of the importer.  From then on, clients cannot access
+     * keys, and the commands of earlier runs are refused.  To start a new import, `revision` is
+     * etcd's current revision.  To continue an import that an earlier run has begun, `revision` is
+     * 0. */
     IMPORT_BEGIN = 1,
     /* Deletes up to IMPORT_ITEMS_MAX keys.  The importer repeats this step to empty the store. */
     IMPORT_CLEAR,
-    /* Stores the step's changes, which may come in any order.  Each change keeps its own revision
-     * from etcd, which must not exceed the step's `revision`.  Afterwards, revisions before
-     * `revision` cannot be read. */
+    /* Stores keys from etcd, which may come in any order.  Each key keeps the revision that it has
+     * in etcd, which must not exceed `step->revision`.  The history is compacted up to
+     * `step->revision`, so earlier revisions cannot be read. */
     IMPORT_LOAD,
-    /* Declares that the keys imported so far match etcd's keys at `revision`.  Then applies the
-     * changes in this import step, which belong to the revisions after `revision`, in order. */
+    /* Applies the step's changes in order, as the revisions `revision` + 1, `revision` + 2, and so
+     * on.  By sending this step, the importer confirms that the keys imported so far equal etcd's
+     * keys at `revision`. */
     IMPORT_APPEND,
-    /* Turns every lease into a placeholder, which ends when its last key is gone.  The importer
-     * then sends IMPORT_SET_LEASES, which makes the leases that still exist in etcd ordinary leases
-     * again. */
+    /* Marks every lease to be removed together with its last key.  The importer then sends
+     * IMPORT_SET_LEASES, which takes that mark off the leases that still exist in etcd. */
     IMPORT_RESET_LEASES,
     IMPORT_SET_LEASES,
-    /* Ends the import session and admits clients again.  Fails unless the store is empty or its
-     * keys match etcd's keys at `revision`. */
+    /* Ends the import session and admits clients again.  `revision` must be the store's current
+     * revision.  The step also fails if the store is not empty and is not yet an exact copy of
+     * etcd's keys at that revision. */
     IMPORT_FINISH,
 };
 

@@ -134,11 +134,10 @@ struct kv_op {
      *     KV_POP    with `dry_run`, the number of items that the pop must find */
     uint64_t number;
     enum kv_condition condition;
-    /* For CONDITION_REVISION, the revision that the key is expected to have.
-     *
-     * A KV_REVERT fails with ERR_CONDITION_FAILED if a key that it would restore has changed after
-     * this revision.  A client can pass the revision of an earlier dry run, for example.  0 turns
-     * this check off. */
+    /* This field has two uses:
+     *   - With CONDITION_REVISION, it is the revision that the key is expected to have.
+     *   - A KV_REVERT fails with ERR_CONDITION_FAILED if a key that it would restore has changed
+     *     after this revision, for example since the client's dry run.  0 turns this check off. */
     uint64_t revision;
 
     /* The id of the lease to attach the key to, or 0 for none.  KV_ADD uses the lease only if it
@@ -160,10 +159,11 @@ struct kv_op {
     bool has_min, has_max;
     int64_t min, max;
 
-    /* If set, a KV_GET may be deferred.  Instead of keys and values, it then returns a point in the
-     * change history, and the requester reads the data itself as of that point.  A deferrable get
-     * of a prefix or range is always deferred.  A deferrable get has no size limit, and cannot have
-     * a condition. */
+    /* If set, a KV_GET may return a position in the history instead of data.  The requester then
+     * reads the data at that position itself, so that a large read does not delay applying the log.
+     * That always happens for a prefix, a range, or a get with `as_of`.  For a single key, it
+     * happens if the value would make the result too large.  A deferrable get has no size limit,
+     * and cannot have a condition. */
     bool deferrable;
     /* For a KV_REVERT, the revision to restore, which must not be 0.  For a `deferrable` KV_GET,
      * the past revision to read at, or 0 to read the current state. */
@@ -180,7 +180,9 @@ struct kv_op {
     /* Decides the result of a guard whose prefix or range contains no keys.  If true, the guard
      * holds.  If false, the guard is evaluated as if for a single key that does not exist. */
     bool holds_if_empty;
-    uint16_t skip; /* How many of the following operations a failed KV_GUARD or a KV_SKIP skips. */
+    /* How many of the following operations to skip.  A KV_SKIP always skips them, and a KV_GUARD
+     * only if it fails. */
+    uint16_t skip;
 };
 
 static inline bool kv_op_writes(const struct kv_op *op)

@@ -17,17 +17,17 @@
 
 /* The result of one operation.  Fields that its `type` does not use are zero.
  *
- * Granting or renewing a lease has no result type of its own.  Both return a KV_SET result, and use
- * the KV_SET encoding.  That is why their fields share unions with the fields of an ordinary
- * KV_SET. */
+ * Granting or renewing a lease also gives a result of type KV_SET, with the same encoding.  The
+ * unions below give the reused fields their names for a lease, such as `lease_id` for
+ * `revision`. */
 struct kv_result {
     enum kv_op_type type;
     bool holds; /* True if the comparison of a KV_GUARD held. */
     /* True if the key (or the lease, role or token) did not exist before this KV_SET or KV_ADD. */
     bool created;
     bool more; /* True if a KV_GET reached its limit, and the range has further keys. */
-    /* True if a KV_GET has not read its keys, and so returns no items.  The requester must then
-     * read the keys itself, as of the point in the history that the field `view` names. */
+    /* True if a KV_GET with `deferrable` set has returned no items, and leaves the reading to the
+     * requester.  The field `view` says at which point in the history the requester must read. */
     bool deferred;
     /* Set by a step of an import from etcd.  True if this store's keys are now an exact copy of
      * etcd's keys. */
@@ -91,9 +91,10 @@ void revert_add_key(struct kv_page *keys, struct slice key, enum revert_action a
 bool revert_next_key(struct slice *keys, struct slice *key, enum revert_action *action);
 
 struct command_result {
-    /* OK, or the reason why the command changed nothing.  ERR_NO_SPACE means that the command's
-     * data exceeds the quota or the allocated disk space.  ERR_IDEMPOTENCY_FULL means that there is
-     * no room to store the result under the command's idempotency key.
+    /* OK, or the reason why the command changed nothing.  ERR_NO_SPACE means that the command would
+     * exceed the quota, or the disk space that the members have set aside for writes.
+     * ERR_IDEMPOTENCY_FULL means that there is no room to store the result under the command's
+     * idempotency key.
      *
      * Only the errors that result_err_valid (command_result.c) accepts can be encoded in a
      * result. */

@@ -57,8 +57,9 @@ void data_directory_close(struct data_directory *dir);
  * owner, so that it creates no files that belong to root.  If the directory does not exist yet, the
  * owner of its parent is used.  Call this before using the directory or starting a thread. */
 MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message);
-/* Prepares for a start on a full disk, where even opening the existing files may need new blocks.
- * Call this before reading the directory. */
+/* Makes room for a start on a full disk.  If a file system snapshot shares a data file's blocks,
+ * even opening that file may need new blocks.  This function then frees the blocks that were
+ * preallocated beyond the file's end.  Call it before reading the directory. */
 void data_directory_prepare_start(const char *path);
 /* Reads the identity of the data directory `path` without locking it.  Returns ERR_NOT_FOUND if the
  * directory holds no node yet.  The errors ERR_IO, ERR_CORRUPT and ERR_FOREIGN come with a

@@ -29,9 +29,9 @@ enum { PEER_LIST_MAX = VOTERS_MAX * (ADDRESS_MAX + 1) };
  * "" if the node has no other members, and the placeholder "ADDRESS" if the files are
  * unreadable. */
 void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
-/* Like server_stored_peers, but always reads the addresses from both the log and the state, where
- * server_stored_peers prefers the log.  The list therefore also includes a witness (a member
- * without data), and members that only one of the two files names. */
+/* Like server_stored_peers, but also lists a witness (a member without data).  Both the log and the
+ * state store a list of members, but the log's list omits witnesses.  server_stored_peers reads the
+ * state's list only if the log's list is empty, while this function always merges the two. */
 void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 /* Returns a shell command that moves the data in `path` to an unused name such as PATH.old, so that
  * a new node can start in `path`.  The caller frees the command. */

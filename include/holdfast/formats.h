@@ -26,9 +26,8 @@ enum {
     ROW_STREAM_VERSION_NEWEST = 1,
 };
 
-/* The versions of the storage formats that nodes write while the cluster version is
- * CLUSTER_VERSION_FIRST.  The log file and the state file store these texts in their metadata row
- * `format`. */
+/* The formats that nodes write while the cluster version is CLUSTER_VERSION_FIRST.  The log file
+ * stores LOG_FORMAT in its metadata row `format`, and the state file stores STATE_FORMAT there. */
 #define LOG_FORMAT "holdfast-log 9"
 #define STATE_FORMAT "holdfast-state 9"
 enum { ROW_STREAM_VERSION = 1 };

@@ -36,9 +36,10 @@ enum frame_type {
     FRAME_CHANGE = 13, /* A follower forwards a change of the membership to the leader. */
     FRAME_CHANGE_REPLY = 14,
     FRAME_DIGEST_REPLY = 15,
-    /* A member sends the leader a signed receipt for the entries that the member has acknowledged.
-     * The leader later sends the receipt back, for example when the member restarts.  The member
-     * can then detect whether its disk has lost those entries. */
+    /* A follower signs a receipt for the last entry that it has acknowledged, and sends it to the
+     * leader.  The leader later sends the receipt back, for example when the follower restarts.  If
+     * the follower's log now ends before that entry, the follower knows that its disk has lost
+     * writes. */
     FRAME_ACKNOWLEDGED = 16,
     /* Each member regularly reports its health and its free space to the others. */
     FRAME_REPORT = 17,
@@ -85,14 +86,17 @@ struct frame {
             uint32_t timeout_ms;
             /* The term in which, as far as the sender knows, the receiver is the leader. */
             raft_term term;
-            /* The encoded command, of 1 to COMMAND_SIZE_MAX bytes.  It may be invalid. */
+            /* The encoded command, of 1 to COMMAND_SIZE_MAX bytes.  frame_decode checks only this
+             * size, so the bytes need not be a valid command. */
             struct slice command;
             /* FORWARD_TRACE_SIZE bytes if the write is traced, otherwise empty. */
             struct slice trace;
         } forward;
         struct {
-            /* If `err` is OK, `result` holds an encoded struct command_result.  An error that is
-             * local to the leader, such as a disk failure, arrives as ERR_INTERNAL. */
+            /* OK if `result` holds an encoded struct command_result, which has an error code of its
+             * own.  Otherwise `result` is empty, and `err` says why the write has no result.
+             * Errors that concern only the leader's machine, such as a disk failure, are sent as
+             * ERR_INTERNAL. */
             enum err err;
             enum outcome outcome;
             struct slice result;
@@ -123,11 +127,11 @@ struct frame {
             /* The applied index of the node that asks for the snapshot.  A snapshot older than this
              * index would be useless to that node. */
             raft_index applied;
-            /* If the requesting node has received a damaged snapshot, this is that snapshot's
-             * checksum, so that the same snapshot is not offered to it again.  Otherwise it is
-             * 0. */
+            /* The checksum of a snapshot that the requesting node has found to be damaged, or 0.
+             * The node that gets this request stops offering that snapshot. */
             uint64_t damaged_checksum;
-            /* The size of the largest snapshot that the sender can store, or 0 for no limit. */
+            /* The size of the largest snapshot that the requesting node can store, or 0 for no
+             * limit. */
             uint64_t max_size;
         } snapshot_open;
         struct {

@@ -158,8 +158,9 @@ void http_server_free(struct http_server *server);
 
 struct http_stats {
     uint64_t connections_open, connections_total;
-    /* How often the server has paused accepting connections, for example at its connection limit.
-     * One pause counts once, however many clients it delays. */
+    /* Despite its name, this counts how often the server has stopped accepting connections for a
+     * while, for example at its connection limit.  It does not count the clients that had to
+     * wait. */
     uint64_t connections_refused;
     /* Counts the connections that the server closed to make room for other clients when it reached
      * one of its limits. */
@@ -284,8 +285,9 @@ void http_tunnel_close(struct http_tunnel *tunnel);
  * false, the request's connection will be closed after the response.  Call this before sending a
  * large response, because http_reply does not check the limit. */
 bool http_reply_fits(struct http_request *request, size_t size);
-/* Returns the client id of the request's IP address, as computed by the configuration's `client_of`
- * callback.  The limits that clients share (budget.h) count the address's usage under this id. */
+/* Returns the number that the server's `client_of` callback has computed from the request's IP
+ * address.  Until a client has authenticated, this number identifies it in the per-client limits
+ * (budget.h). */
 uint64_t http_request_address_client(const struct http_request *request);
 /* Makes the request's connection count against the authenticated `client` from now on, instead of
  * against its IP address.  This affects the per-client limits on connections and buffer memory
@@ -304,11 +306,9 @@ void http_request_trust(struct http_request *request);
 void http_request_set_user(struct http_request *request, void *user);
 void *http_request_user(const struct http_request *request);
 
-/* The lowest priority for http_event_new.  An event with this priority runs after the socket events
- * of the same poll.  Priority 0 is the highest.
- *
- * http_event_new works like event_new, but also sets the priority, and ends the process if memory
- * runs out. */
+/* http_event_new works like event_new, but also sets the event's priority, and ends the process if
+ * memory runs out.  0 is the highest priority.  PRIORITY_LOWEST stands for the lowest priority that
+ * `base` has.  Such an event runs after the socket events of the same loop iteration. */
 enum { PRIORITY_LOWEST = -1 };
 struct event *http_event_new(struct event_base *base, int priority, int fd, short what,
                              void (*callback)(int, short, void *), void *arg);

@@ -75,8 +75,8 @@ struct http_client_response {
     int status;
     const char *head; /* The status line and the headers as one string, without the final CRLF. */
     struct blob *body;
-    /* If the status is 101 (Switching Protocols), the callback takes ownership of the connection.
-     * Otherwise the HTTP client closes the connection. */
+    /* If the status is 101 (Switching Protocols), the callback takes ownership of this connection.
+     * With any other status, the HTTP client closes the connection after the callback returns. */
     struct bufferevent *connection;
 };
 

@@ -81,9 +81,9 @@ void job_queue_take(struct job_queue *queue, struct job_list *taken);
  * Returns NULL once the queue is closed and no job is left. */
 void *job_queue_next(struct job_queue *queue, struct job_list *taken);
 
-/* Queues a copy of `bytes` as a record.  Returns the total size of all records that
- * job_queue_release has not freed yet, including the new one.  If that total would exceed
- * `bytes_max`, or memory is exhausted, queues nothing and returns 0. */
+/* Queues a copy of `bytes`, as a struct job_record.  Returns the total size of the queue's records,
+ * including the new one.  A record counts toward that total until job_queue_release frees it.  If
+ * the total would exceed `bytes_max`, or memory is exhausted, queues nothing and returns 0. */
 size_t job_queue_add_record(struct job_queue *queue, struct slice bytes, size_t bytes_max);
 /* Frees a record that the receiver has processed, which makes room for new records. */
 void job_queue_release(struct job_queue *queue, struct job_record *record);

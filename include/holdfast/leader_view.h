@@ -17,8 +17,9 @@ struct info_member {
     enum health health;
     bool is_needed; /* True if the failure of this one member could stop the cluster. */
     bool is_weak;   /* True for a voter whose health is too bad to count it towards a majority. */
-    /* Bit i is set if this member cannot reach the voter `members[i]` of struct leader_view.  Links
-     * from and to a voter with `is_weak` are ignored, so their bits are 0. */
+    /* The voters that this member cannot reach: bit i stands for leader_view.members[i].  Only
+     * healthy voters are considered.  So the mask is 0 unless this member is a voter without
+     * `is_weak`, and it includes only such voters. */
     uint16_t cut;
     /* The highest cluster version that the member's Holdfast release supports, or 0 if the leader
      * has not heard from the member. */

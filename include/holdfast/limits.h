@@ -178,17 +178,18 @@ enum {
      * most three quarters of the buffer.  This limit keeps a flush below 512 MiB, the size at which
      * LMDB starts to spill pages to disk before the commit. */
     WRITE_BUFFER_BYTES_MAX = 640 * 1024 * 1024,
-    /* The smallest allowed value of --degraded-after, apart from 0.  A member counts as degraded
-     * only after twenty bad health checks, and the checks are at least 50 ms apart. */
+    /* The smallest allowed value of --degraded-after, except for 0, which means "never".  A shorter
+     * time could not be honoured: it takes 20 bad health checks to mark a member as degraded, and
+     * the checks are at least 50 ms apart. */
     DEGRADED_AFTER_MIN_MS = 1000,
     /* The total size of the applied log entries that a node keeps so that slow followers can
      * catch up. */
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024,
     /* A snapshot is sent in pieces of at most this size, one in each message. */
     SNAPSHOT_CHUNK_MAX = 1024 * 1024,
-    /* If a node cannot send a snapshot at the moment, it tells the follower to wait this long.  The
-     * follower takes a wait of at least this length as a sign to ask another node next, if there is
-     * one. */
+    /* A node that cannot send a snapshot at the moment tells the follower to wait this long.  A
+     * follower that is told to wait this long or longer sends its next request to another node, if
+     * there is one. */
     SNAPSHOT_RETRY_MS = 500,
     /* A node that is still creating the requested snapshot tells the follower to wait this long.
      * This must be less than SNAPSHOT_RETRY_MS, so that the follower asks the same node again. */

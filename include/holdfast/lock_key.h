@@ -1,9 +1,9 @@
 /* lock_key.h - builds and parses the keys of distributed locks.
  *
  * As in etcd, each client that holds or waits for the lock NAME creates the key NAME/LEASE, where
- * LEASE is the id of its lease in hexadecimal.  The client also attaches the key to that lease, but
- * a later put can attach it to another lease, or to none.  So the key's owner is always identified
- * by the lease id in the key's name. */
+ * LEASE is the id of its lease in hexadecimal.  The key's name is what identifies that client.  The
+ * lease that the key is attached to cannot serve for this, because overwriting the key can attach
+ * it to another lease, or to none. */
 #ifndef HOLDFAST_LOCK_KEY_H
 #define HOLDFAST_LOCK_KEY_H
 

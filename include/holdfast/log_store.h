@@ -89,7 +89,10 @@ struct log_store;
 /* Receives a job that is durable, and takes ownership of it. */
 typedef void log_done_fn(void *arg, struct log_job *job);
 /* Receives the log's entries one by one, and returns false to stop.  `record` stays valid until the
- * store's `read` returns, so a long read may hold many copied records in memory. */
+ * store's `read` returns.
+ *
+ * A long read can use much memory.  The store joins a record that is stored in several pieces into
+ * a copy, and keeps all such copies until `read` returns. */
 typedef bool log_read_fn(void *arg, raft_index index, struct slice record);
 /* Receives the result of the log store's `rewrite` operation.  If `err` is ERR_NO_SPACE, `shortage`
  * says which resource ran out. */
@@ -123,8 +126,9 @@ struct log_store_ops {
      * and then wakes the event loop.  If the file system refuses, `was_refused` in the store's
      * statistics is true for a second.  The call is ignored while the data file is being replaced.
      *
-     * For a new file, `allocated_bytes` may be less than the bytes in use, because the reserve for
-     * LMDB's free list is not allocated yet. */
+     * `allocated_bytes` is the size of the store's blocks minus a small reserve that the store
+     * keeps for itself.  A new file has no blocks for that reserve yet, so its `allocated_bytes`
+     * may be less than the bytes in use. */
     void (*allocate)(struct log_store *, uint64_t bytes);
     void (*stats)(struct log_store *, struct log_stats *out);
     /* Writes the queued jobs for which there is space, and frees the store.  No callbacks are

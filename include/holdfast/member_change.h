@@ -28,11 +28,11 @@ struct member_change {
     /* The address of the new member for MEMBER_ADD and MEMBER_REPLACE, or the member's new address
      * for MEMBER_MOVE. */
     char raft_addr[ADDRESS_MAX + 1];
-    /* If a joining node sends this request itself, this field is the random id of that node's data
-     * directory.  Otherwise it is 0.
+    /* The random id of the joining node's data directory, or 0 if the request does not come from
+     * the joining node itself.
      *
-     * An operator may already have added a learner with the joining node's address.  If that
-     * learner has never started, the joining node takes over the learner's member id. */
+     * An operator may have added a learner at `raft_addr` in advance.  If this field is set and
+     * that learner has never started, the joining node takes over the learner's member id. */
     raft_incarnation incarnation;
     bool stay_learner;
     bool witness; /* True if the new member is a witness, a voter that stores no data. */

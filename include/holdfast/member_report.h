@@ -10,16 +10,16 @@
  * bytes that it adds to a member's state file.  The leader admits only writes whose charges the
  * members can store (docs/internals/SPACE.md). */
 struct space_report {
-    /* The member has allocated enough disk blocks for all writes until the running total of their
-     * charges (see above) exceeds this limit. */
+    /* The state keeps a running total of the charges of all writes ever made.  The member has
+     * allocated enough disk blocks for that total to grow to this value. */
     uint64_t charge_limit;
-    /* The most bytes that writes could still add to the member's state file.  Writes that the
-     * member has applied but not yet flushed have not been subtracted. */
+    /* How many more bytes the member's state file has room for, as of its last flush.  Writes that
+     * are applied but not yet flushed will use some of this room. */
     uint64_t free_bytes;
     /* The size of the largest entry that the member's log could take, or 0 if it can take none. */
     uint64_t entry_bytes;
-    /* If the member is the leader and a write is waiting for disk space, this is the write's size.
-     * The other members then allocate space for it. */
+    /* The leader uses this field to ask the other members to allocate disk space.  It is the number
+     * of bytes that a waiting write may need, or 0 if no write is waiting for space. */
     uint64_t wanted_bytes;
 };
 

@@ -1,5 +1,5 @@
-/* meta_table.h - the table `meta`, of which the log's database and the state's database each have
- * their own.  Its rows hold values such as the term or the applied index, as readable text.  This
+/* meta_table.h - the `meta` tables.  The log's database has one, and the state's database has
+ * another.  Their rows hold values such as the term or the applied index, as readable text.  This
  * header names the rows that several modules share, and docs/internals/STORAGE_FORMATS.md lists all
  * of them. */
 #ifndef HOLDFAST_META_TABLE_H
@@ -16,12 +16,14 @@ struct meta_put {
 /* This row of the state's `meta` table holds the cluster version of the last applied
  * configuration. */
 #define META_CLUSTER_VERSION "cluster_version"
-/* This row of the state's `meta` table holds a hash of the other replicated rows in `meta`.  That
- * hash is added to the digest, the checksum of the whole state.  A missing row means 0. */
+/* The digest is the checksum of the whole state.  This row of the state's `meta` table holds one
+ * summand of the digest: the checksum of the other replicated rows in `meta`.  If this row is
+ * missing, the summand is 0. */
 #define META_DIGEST "meta_digest"
-/* The effects of a large log entry may be written to the state in several transactions.  While an
- * entry is only partly written, these two `meta` rows hold the key count and the digest of the
- * tables as they are on disk. */
+/* A flush may happen in the middle of a large log entry.  The usual `meta` rows for the key count
+ * and the digest then still describe the state before that entry, and do not match the tables.
+ * These two rows hold the key count and the digest that do match, with the written part of the
+ * entry included.  They exist only while an entry is partly written. */
 #define META_UNFINISHED_KEYS "unfinished_keys"
 #define META_UNFINISHED_DIGEST "unfinished_digest"
 

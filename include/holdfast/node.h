@@ -78,8 +78,9 @@ struct node_config {
     uint64_t quota;
     uint8_t leader_priority; /* A healthy voter with a higher priority takes over as leader. */
     /* Says whether this node requires client authentication, and whether it requires TLS between
-     * peers, as bits of enum recorded_protection.  The bits are stored in the state.  So a node
-     * that is restored from a backup notices if it is started with weaker settings. */
+     * peers, as bits of enum recorded_protection.  The node saves the bits in its state, so backups
+     * contain them.  A restore compares the saved bits with the new node's settings, so that
+     * protected data is not served to everyone by mistake. */
     uint64_t protections;
     uint64_t seed;
     /* Random bytes for the data directory's secret key, with which the node signs some messages
@@ -100,8 +101,9 @@ struct node_host {
     /* Called if the cluster rejects this node for good, for example because its data directory was
      * replaced.  The host should stop the node. */
     void (*refused)(void *arg, const char *why);
-    /* Called once when this node was removed from the cluster, and has recorded that on disk.  The
-     * host should shut down cleanly.  If this is NULL, `refused` is called instead. */
+    /* Called after this node has been removed from the cluster and has recorded that on disk.  It
+     * is called only once.  The host should shut down cleanly.  If this callback is NULL, `refused`
+     * is called instead. */
     void (*removed)(void *arg, const char *why);
     /* Called with ERR_CORRUPT or ERR_IO if stored data is unreadable.  The host should stop
      * serving, and check the stores before the next node_new.  May be NULL. */
@@ -119,8 +121,8 @@ struct node_host {
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
     /* Called when the node stops serving because another cluster has replaced its own.  That newer
      * cluster was made by `holdfast recover` or `restore`, and has a node at `raft_addr`.  This
-     * node's process keeps running.  After a restart in that condition, node_new calls this
-     * function again. */
+     * node's process keeps running.  If the process is restarted before the node serves again,
+     * node_new repeats the call. */
     void (*fenced)(void *arg, const char *raft_addr);
     void *arg;
 };
@@ -174,9 +176,11 @@ bool node_stopped(const struct node *node);
 
 /* ---- client requests, each of which is a `struct op` (op.h) */
 
-/* Returns true if the applied state requires clients to authenticate.  In that case a request with
- * CREDENTIAL_UNCHECKED, whose credential was never read, is treated as having no credential.  May
- * be called from any thread. */
+/* Returns true if the applied state requires clients to authenticate.  May be called from any
+ * thread.
+ *
+ * A request whose credential was not read (CREDENTIAL_UNCHECKED) may normally do everything.  While
+ * this function returns true, such a request counts as having no credential. */
 bool node_auth_enabled(const struct node *node);
 /* Whether the node's data comes from `holdfast restore` or `recover`, and its new cluster has not
  * begun to serve yet. */
@@ -251,8 +255,8 @@ struct node_status {
      * normal. */
     uint64_t election_due_ms;
     uint64_t log_write_us; /* The average duration of a log write, or 0 if none was recent. */
-    /* A bit mask, with one bit for each value of enum degradation.  A bit is set if this node's
-     * disk, network or clock is much worse than those of a majority of the voters. */
+    /* Bit N stands for value N of enum degradation: the disk, the network or the clock.  The bit is
+     * set if that part is much worse on this node than on a majority of the voters. */
     uint8_t degraded;
     /* The round-trip time within which this node reaches a majority, or 0 if that is unknown. */
     uint64_t majority_round_trip_us;
@@ -297,9 +301,10 @@ struct node_status {
      * those of the witness (a voter without data) instead.  This node then reports itself as not
      * ready. */
     bool bypassed;
-    /* A witness (a voter without a log) refuses to vote for this node if it knows of an entry that
-     * this node lacks.  This is the index of that entry, provided that some voter that may have the
-     * entry is down or cannot lead.  Otherwise this is 0. */
+    /* Nonzero if this node cannot be elected, and waits for unavailable voters.  The witness (a
+     * voter without a log) refuses to vote for this node, because this node lacks a log entry.
+     * This field is the index of that entry.  It is set only while there is no leader, and another
+     * voter with data is down or cannot lead. */
     raft_index refused_by_mark;
     /* If `refused_by_mark` is set, this node cannot get the witness's vote because it lacks a log
      * entry.  These are the names of the unavailable voters that may have that entry, separated by
@@ -418,10 +423,10 @@ struct other_cluster {
     bool is_newer; /* True if the other cluster was made from this one. */
 };
 
-/* A *survivor* is a node that still has the data of an old cluster, and has found a different
- * cluster running at the address of one of the old cluster's voters.  That different cluster is
- * called the *rival*.  This can happen if the old cluster's other members have lost their disks
- * (src/node/membership/survivors.h). */
+/* Suppose that most members of a cluster lose their disks.  When they restart, they may form a new,
+ * empty cluster at the same addresses.  A member that still has the old data, and finds the new
+ * cluster at a voter's address, is called a *survivor*.  The new cluster is called the *rival*.
+ * See src/node/membership/survivors.h. */
 enum { SURVIVOR_PATH_MAX = 255 };
 struct survivor {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
@@ -429,11 +434,10 @@ struct survivor {
     char data_dir[SURVIVOR_PATH_MAX + 1];
     struct raft_position last; /* The last entry of the node's log. */
     bool witness, has_leader;
-    /* The address at which this surviving node last saw the different cluster (the rival) that now
-     * runs in place of one of its voters. */
+    /* The raft address at which the survivor last saw the rival cluster. */
     char rival_addr[ADDRESS_MAX + 1];
-    /* False if the cluster found at `rival_addr` has no leader yet, because it was restored from a
-     * backup and still waits for its members. */
+    /* True if the cluster at `rival_addr` has a leader.  A cluster without a leader is reported
+     * only if it was restored or recovered, and is still waiting for its members. */
     bool rival_has_leader;
 };
 
@@ -448,9 +452,11 @@ struct occupant {
      * `holdfast restore`. */
     bool has_lineage;
 };
-/* `occupant` describes the node that has answered at the address of one of this cluster's voters.
- * Returns true if that node belongs to a different cluster, which has taken over the address.  In
- * that case, fills `out` with a description of the local `node`, but leaves out->data_dir empty. */
+/* Checks whether a different cluster has taken over the address of one of this cluster's voters.
+ * `occupant` describes the process that has answered at that address.
+ *
+ * If so, the local `node` is a survivor of the old cluster.  The function then describes `node` in
+ * `out`, leaves out->data_dir empty, and returns true. */
 bool node_is_displaced(const struct node *node, const struct occupant *occupant,
                        struct survivor *out);
 /* Records a report that the node `survivor` still holds the data of an earlier cluster.  `survivor`
@@ -458,8 +464,8 @@ bool node_is_displaced(const struct node *node, const struct occupant *occupant,
  * seconds, unless the call is repeated. */
 void node_note_survivor(struct node *node, const struct survivor *survivor);
 
-/* What this node knows about the cluster.  If a request to the node sets op->cluster, the node
- * fills in this struct when the request completes. */
+/* What this node knows about the cluster.  To get it, point op->cluster of any request at this
+ * struct.  The node fills it in when the request completes. */
 struct node_cluster {
     uint32_t n;
     struct node_member at[MEMBERS_MAX];
@@ -481,9 +487,9 @@ const char *node_address(const struct node *node, raft_id id);
  * has not reported this address itself in a Raft message, so the address may be wrong.  The
  * transport checks the member's identity when it connects there. */
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
-/* Call when another member's list of members includes the node `id`.  If the local node does not
- * know `id` as a member, it contacts `id` at `raft_addr`.  The reason is that `id` may have joined
- * recently, and may now be the leader. */
+/* Call when another node says that `id` is a member, with the address `raft_addr`.  If this node
+ * does not know `id` as a member, it contacts `id`.  `id` may have joined while this node was away,
+ * and may now be a leader that cannot connect to this node. */
 void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr);
 
 const struct identity *node_identity(const struct node *node);

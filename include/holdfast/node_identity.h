@@ -6,11 +6,12 @@
 #include <holdfast/raft.h>
 #include <holdfast/slice.h>
 
-/* An incarnation is a random id of this size that a data directory gets when it is created. */
+/* The size in bytes of an incarnation, the random id that each new data directory gets. */
 enum { INCARNATION_SIZE = 16 };
-/* Each data directory has a secret key of this size.  The node signs some messages with the key,
- * and verifies them when they come back.  That is how it detects that its disk has lost writes, or
- * that a copy of its directory is running. */
+/* Each data directory has a secret key of this size.  The node signs statements with the key, so
+ * that a faulty peer cannot forge them.  One such statement is "I have stored the log up to index
+ * 90".  If a peer hands it back and the log is shorter, the disk has lost writes (lost_writes.c).
+ * Another kind proves that a second process is running on a copy of the directory (claim.h). */
 enum { DIRECTORY_KEY_SIZE = 16 };
 
 /* An incarnation is the random id of a data directory.  Returns the 64-bit form of that id that the

@@ -74,8 +74,8 @@ enum op_type {
     /* Waits for changes to a range of keys, using op->watch.  If the deadline passes first, the
      * request ends with OK and no changes. */
     OP_WATCH,
-    /* Makes the node look for cancelled watches within milliseconds, and end them. This request
-     * itself completes immediately. */
+    /* Tells the node that some watches have had their `cancelled` flag set.  The node then finds
+     * and ends those watches within milliseconds.  This request itself completes immediately. */
     OP_SCAN_WATCHES,
     /* Does no work, and completes immediately.  Submit it just to have the node fill in the
      * request's `status`, `cluster` and `stats`. */
@@ -178,8 +178,8 @@ struct write_op {
     struct kv_result stored_one;
 };
 
-/* A request to renew a lease.  The node forwards it to the leader in the same way as a write, so it
- * uses op->write as well as this struct. */
+/* A request to renew a lease.  A follower forwards it to the leader as if it were a write.  So the
+ * node also uses the member `write` of the enclosing struct op. */
 struct keepalive_op {
     /* The submitter sets the following fields. */
     uint64_t lease;
@@ -195,14 +195,15 @@ struct keepalive_op {
 enum consistency {
     CONSISTENCY_LINEARIZABLE,
     /* Like a linearizable read, but the leader skips the round of heartbeats while it holds a
-     * leader lease.  That relies on the clocks' rates (thesis 6.4.1). */
+     * leader lease.  This is safe only if the nodes' clocks run at nearly the same speed (thesis
+     * 6.4.1). */
     CONSISTENCY_LEASE,
     /* Reads this node's state without asking the leader.  After a restart, the result may even be
      * older than results that this node returned before the restart. */
     CONSISTENCY_STALE,
-    /* Reads this node's state without asking the leader, but never returns older data than this
-     * node has served before.  After a restart, the state may be older than that.  So until the
-     * node has caught up again, the read is done as a linearizable read. */
+    /* Like CONSISTENCY_STALE, but reads from this node never go back in time.  A restart can set
+     * the node's state back.  So after a restart, the read is done as a linearizable read until the
+     * node has caught up. */
     CONSISTENCY_SERIALIZABLE,
     /* The read is linearizable while a leader is known. Without a leader, it is treated as
      * CONSISTENCY_SERIALIZABLE instead of failing. */
@@ -213,8 +214,8 @@ enum consistency {
  * src/node/requests/reads.c does with the request once the wait is over. */
 enum read_stage {
     READ_STATE,
-    /* The read is too large to do at once, so it proceeds in parts, over several iterations of the
-     * event loop. */
+    /* The wait is over, but the read is too large to do at once.  It continues in parts, over
+     * several iterations of the event loop. */
     READ_LARGE,
     /* The request comes from a follower, which has asked this node, the leader, for a read index.
      * It reads no data, and completes as soon as the index is confirmed. */
@@ -234,8 +235,9 @@ struct read_point {
     /* The submitter sets the following fields. */
     enum consistency consistency;
     uint64_t min_revision; /* If not 0, the read waits until the store has this revision. */
-    /* If not 0, the revision of a compaction.  The read then waits until this node has deleted the
-     * compacted versions from its file.  The node starts that deletion at once. */
+    /* If not 0, the read waits until a compaction up to this revision has taken effect on disk:
+     * this node must have deleted the old key versions from its file.  The node starts that
+     * deletion at once. */
     uint64_t min_swept;
     /* A read that accepts stale data fails with ERR_TOO_STALE if the node's state may be more than
      * this many milliseconds out of date.  UINT64_MAX accepts any age. */
@@ -274,9 +276,9 @@ struct read_point {
     /* OP_GET and OP_LIST read the state as it was at this position in the history.  The position is
      * chosen when the read begins.  Until then, `view.revision` is 0. */
     struct kv_position view;
-    /* A request that was denied a permission waits for this node to catch up, and is then checked
-     * again (READ_AUTH_RECHECK).  That wait has a shorter deadline, so the request's original
-     * deadline is saved here. */
+    /* The request's original deadline, saved during the stage READ_AUTH_RECHECK, which has a
+     * shorter one.  In that stage, a denied request waits for this node to catch up, in case an
+     * unapplied log entry grants the permission. */
     uint64_t saved_deadline_ms;
     /* If not 0, an OP_GET needs disk pages that are being read in the background. It tries again
      * when the state store's counter `pages_fetched` has reached this value. */
@@ -328,8 +330,9 @@ struct auth_list_op {
     /* If true, the result lists only the token that the caller used, if any, and that token's
      * roles. */
     bool own;
-    /* The name of the token to return if `own` is set and the request comes from the node itself
-     * (CREDENTIAL_NODE).  The node has no token of its own. */
+    /* If `own` is set, a token's name here selects that token instead of the caller's.  The node
+     * uses this to look up a user who is logging in, with a request of its own
+     * (CREDENTIAL_NODE). */
     struct slice user;
 
     struct auth_list *list; /* The node returns the roles and tokens here. */
@@ -343,7 +346,7 @@ struct lease_entry {
 /* A request for one lease and a page of its keys.  Each page is read from the latest state, so keys
  * may appear or disappear between two pages. */
 struct lease_get_op {
-    /* The submitter sets `id` and `after`. */
+    /* The lease to read.  The submitter sets this field and `after`. */
     uint64_t id;
     /* The page begins after this key, or at the first key if this is NULL. op_clear releases the
      * reference. */
@@ -360,8 +363,8 @@ struct lease_get_op {
 /* Lists leases, except those that were created implicitly for one key with a time to live.  Submit
  * the same request again to get the next page.
  *
- * A client without read access to all keys sees only two kinds of leases: those that it has
- * created, and nonempty leases whose keys it may all read. */
+ * A client that may read all keys sees every lease.  Any other client sees a lease only if the
+ * client has created it, or if the lease has keys and the client may read each of them. */
 struct lease_list_op {
     /* The submitter sets `after` and `limit`. */
 
@@ -387,10 +390,10 @@ struct lease_list_op {
  * A request returns whole revisions, unless one revision exceeds WATCH_REVISION_BYTES.  Between two
  * requests, the submitter may move `next` back to a change that it has already received.
  *
- * The first request fails with ERR_COMPACTED if `next` is before the oldest revision that
- * compaction has kept.  The changes of that oldest revision come without their previous versions.
- * Later requests of the same watch can still read compacted changes, until this node has deleted
- * them from its file. */
+ * Suppose that the history is compacted at revision 100.  A new watch fails with ERR_COMPACTED if
+ * `next` is below 100.  It may start at 100, but the changes of that revision do not include the
+ * keys' previous values.  A watch that was already running may go on reading below 100, until this
+ * node has deleted those changes from its file. */
 struct watch_cursor {
     /* The watch covers keys with lower <= key < upper. An empty `upper` means no upper bound. */
     struct slice lower, upper;
@@ -408,9 +411,9 @@ struct watch_cursor {
      * seconds. */
     bool needs_leader;
 
-    /* If `previous` is set, this is the first revision whose changes come with the version that
-     * they replaced.  Earlier changes come without it.  The submitter leaves this field at 0, and
-     * the node sets it during the watch's first request. */
+    /* With `previous`, only changes from this revision on come with the version that they replaced.
+     * For earlier changes, that version may have been compacted before the watch began.  The
+     * submitter leaves this field at 0, and the node sets it during the watch's first request. */
     uint64_t previous_from;
 };
 
@@ -550,7 +553,7 @@ struct op {
      * fails with ERR_OVERLOADED or ERR_NO_LEADER, except that a write ignores the flag if it may
      * already have been applied.  A cancelled watch ends as if its deadline had passed. */
     atomic_bool cancelled;
-    uint64_t deadline_ms; /* When the request times out, on the monotonic clock. */
+    uint64_t deadline_ms; /* The time at which the request times out, on the monotonic clock. */
     /* Any number that identifies the client.  The node serves the large reads and expensive writes
      * of different clients in turn, so that one client cannot starve the others. */
     uint64_t client;
@@ -660,9 +663,11 @@ void op_clear_result(struct op *op);
 /* Turns a completed OP_LIST or OP_LEASE_GET into the request for its next page, and frees the
  * current page. Call only if the page has `more` set. An OP_LIST continues at the same revision. */
 void op_next_page(struct op *op);
-/* Makes an OP_GET or OP_LIST continue an earlier request, by reading the keys at the same point in
- * the history.  `view` names that point by a revision and a change within it (kv.h).  The caller
- * takes `view` from the earlier request, or from a struct kv_result. */
+/* Makes an OP_GET or OP_LIST see the keys exactly as an earlier request saw them.  The caller takes
+ * `view` from that request, or from a struct kv_result.
+ *
+ * The read sees all changes before the position `view` (kv.h).  For example, the view {8, 3} shows
+ * revision 7, plus those changes of revision 8 whose `sub` is below 3. */
 static inline void op_read_at(struct op *op, struct kv_position view)
 {
     op->read.revision = view.revision - 1;

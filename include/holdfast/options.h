@@ -62,8 +62,8 @@ struct options {
     /* True if the node joins again as a new member after it was removed or has lost its data. */
     bool rejoin;
     bool witness; /* True if the node is a witness: a member that votes, but stores no data. */
-    /* The directory that contains the node's own data directory.  The node's files are in
-     * `data_dir`/`id`. */
+    /* The value of --data-dir.  The node keeps its files in a subdirectory that is named after the
+     * node (--id), such as ./data/node1. */
     char data_dir[OPTION_PATH_MAX];
     size_t storage; /* A value of enum storage_kind. */
     uint64_t auth_token_ttl_ms;
@@ -86,8 +86,9 @@ struct options {
     /* The file with a secret key that all nodes share.  It is an alternative to `peer_cert`,
      * `peer_key` and `peer_ca`. */
     char cluster_key_file[OPTION_PATH_MAX];
-    /* True if the operator accepts that the raft port, or the clients' tokens, are not protected by
-     * TLS. */
+    /* True if the operator lets the node start with settings that it would otherwise refuse as
+     * unsafe (--insecure).  Examples are an exposed raft port without TLS, and clients that send
+     * their tokens without TLS. */
     bool insecure;
     bool auth; /* True if clients must present a token or a client certificate. */
     struct optional_protections optional;

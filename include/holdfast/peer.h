@@ -148,8 +148,9 @@ struct network_stats {
 
 /* This HTTP header holds the address at which the sender of the request can be reached. */
 #define RAFT_ADDR_HEADER "Holdfast-Raft-Addr"
-/* A node that cannot connect to a peer asks the peer to connect instead, and gives it a random
- * number, the ticket.  The peer presents the ticket in this HTTP header. */
+/* If node A cannot connect to B, but B has a connection to A, then A asks B over that connection to
+ * open another one for A's messages.  The request includes a random number, the ticket.  B returns
+ * the ticket in this HTTP header, so that A recognizes the connection that it asked for. */
 #define TICKET_HEADER "Holdfast-Ticket"
 
 struct event_base;

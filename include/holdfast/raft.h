@@ -56,15 +56,16 @@ enum {
     /* The most messages that one call of raft_step can produce. */
     RAFT_OUTBOX_MAX = 4 * RAFT_MEMBERS_MAX + 4,
     RAFT_VOTERS_MAX = 7, /* This limit must equal VOTERS_MAX in limits.h. */
-    /* A witness (a voter that stores no log) saves the commit index from heartbeats at most once in
-     * this interval. */
+    /* A witness (a voter that stores no log) votes only for candidates whose log reaches a certain
+     * position, called its mark.  Each heartbeat raises the mark to the leader's commit index.  The
+     * witness writes these updates to disk at most once in this interval. */
     RAFT_MARK_SAVE_MS = 60 * 1000,
     /* The core keeps at most this many configurations after the latest one that it knows to be
-     * committed.  Beyond that limit it drops the oldest, which is never needed again.
+     * committed.  Beyond that limit it drops the oldest.
      *
-     * An older configuration is needed only if a log truncation erases the later ones.  But a
-     * truncation can erase only the newest, because a leader appends a configuration only after the
-     * previous one is committed. */
+     * Dropping the oldest is safe.  A leader appends a configuration only after the previous one is
+     * committed, so a log truncation can erase only the newest.  The core therefore never has to
+     * fall back by more than one configuration. */
     RAFT_CONFIGS_MAX = 64,
 };
 
@@ -204,8 +205,9 @@ struct raft_msg {
      * send now.  This field is not transmitted. */
     raft_ticket after;
     union {
-        /* With `pre` set, this is a pre-vote, which changes no server's term.  The message's `term`
-         * is then the term in which the sender would campaign. */
+        /* A request for a vote, or for a pre-vote if `pre` is set.  A pre-vote changes no server's
+         * term.  In a pre-vote, the message's `term` is the term in which the sender would
+         * campaign. */
         struct {
             raft_index last;
             raft_term last_term;
@@ -218,10 +220,12 @@ struct raft_msg {
              * is the one that the candidate asked for.  If it is refused, the term is the voter's
              * own. */
             bool pre, granted;
-            /* The id of the candidate's data directory, copied from the request. */
+            /* The id of the candidate's data directory, copied from the request.  A candidate that
+             * has lost its disk since the request sees another id here, and ignores the vote. */
             raft_incarnation candidate;
-            /* True if the voter is a witness, which stores no log.  A new cluster's first leader
-             * records this flag in the first configuration. */
+            /* True if the voter is a witness, which stores no log.  This is how the first leader of
+             * a new cluster learns which member to record as the witness in the first
+             * configuration. */
             bool witness;
         } vote_reply;
         /* An AppendEntries message.  It names the entries prev+1 .. prev+n, but does not contain
@@ -258,9 +262,9 @@ struct raft_msg {
              * `ping` that the leader has received from this follower, or 0.  The follower uses it
              * to measure how stale its own data is. */
             uint64_t pong;
-            /* Tells the follower how current `commit` is.  If the follower sent the ping that
-             * `pong` echoes at time T, then `commit` covers every entry that was committed by T -
-             * `behind_ms`. */
+            /* Tells the follower how up to date `commit` is.  For example, the follower sent the
+             * ping that `pong` echoes at time 1000, and `behind_ms` is 30.  Then `commit` covers
+             * every entry that had been committed by time 970. */
             uint32_t behind_ms;
             /* A witness is a voter without a log.  `fewer_copies` is true while the leader counts a
              * witness's acknowledgements to commit entries.  `bypassed` is true if the witness
@@ -277,8 +281,8 @@ struct raft_msg {
              * 6.4.1). */
             uint32_t promise_ms;
         } heartbeat_reply;
-        /* Names the last entry that the leader has compacted.  The leader's log begins after that
-         * entry. */
+        /* For RAFT_SNAPSHOT: the index and term of the last entry that the leader has compacted out
+         * of its log.  A follower that lacks this entry must fetch a snapshot. */
         struct {
             raft_index base;
             raft_term base_term;
@@ -302,11 +306,13 @@ enum raft_event_type {
      * longest log. */
     RAFT_TRANSFER,
     /* Reports that messages to a peer may have been lost.  The leader must then find out again how
-     * far that peer's log reaches.  If the peer is not a member, the event does nothing and returns
-     * RAFT_OK.  The same is true of RAFT_SENT. */
+     * far that peer's log reaches.
+     *
+     * For a peer that is not a member, both this event and RAFT_SENT do nothing and return
+     * RAFT_OK. */
     RAFT_UNREACHABLE,
-    /* The last append to a peer was too large, so the caller sent only the first few of its
-     * entries. */
+    /* Reports that the caller sent only the first entries of an append, because the append was too
+     * large.  The core sends the remaining entries in a later append. */
     RAFT_SENT,
     /* The local disk has stalled, or has recovered.  While the disk is stalled, this server neither
      * leads nor campaigns. */
@@ -339,25 +345,26 @@ enum raft_event_type {
     RAFT_EVENT_TYPES
 };
 
-/* Measured latencies, from which the core derives its timeouts.  `round_trip_ms` and `write_ms`
- * each give the time within which a majority of the voters is done, so one slow member does not
- * raise them. */
+/* Measured latencies, from which the core derives its timeouts.  `round_trip_ms` and `write_ms` are
+ * those of the fastest majority, so one slow member does not raise them.  For example, if three
+ * voters take 1, 2 and 50 ms, the value is 2. */
 struct raft_latency {
-    uint32_t round_trip_ms; /* The network round trip from this server to a voter. */
+    /* The network round trip from this server to a majority of the voters. */
+    uint32_t round_trip_ms;
     /* The time that a voter needs to make a write durable.  For a write that has not finished yet,
      * the time elapsed so far is used. */
     uint32_t write_ms;
-    /* Extra time for the timeouts, because a member may fall silent while it waits for a page from
-     * its disk.  On a follower, this is how long the leader may be silent.  On the leader, it is
-     * the longest time that any member may be silent. */
+    /* A member sends nothing while it waits for a page from its disk.  This is the longest such
+     * pause to expect, and the core adds it to its timeouts.  A follower passes the leader's pause.
+     * The leader passes the longest pause of any member. */
     uint32_t pause_ms;
 };
 
 struct raft_event {
     enum raft_event_type type;
     raft_msec now; /* The current time.  It must not be earlier than that of the previous event. */
-    /* The minimum cluster version for a new cluster's first configuration.  It is used only if this
-     * event makes the server that cluster's first leader. */
+    /* Used only if this event makes the server the first leader of a new cluster.  The server then
+     * raises the cluster version in the first configuration to at least this number. */
     uint16_t first_version;
     union {
         struct {
@@ -471,8 +478,9 @@ struct raft_update {
     raft_ticket ticket;
     struct {
         raft_index first;
-        /* Store the event's entries[skip .. skip+n) at the log indices first .. first+n-1.  For
-         * RAFT_PROPOSE these are all the entries, and they get the current term. */
+        /* Store the event's entries[skip .. skip+n) at the log indices first .. first+n-1.  For a
+         * RAFT_PROPOSE event, no entry is skipped, and the caller gives each entry the current
+         * term. */
         uint32_t skip, n;
         raft_index base; /* With RAFT_SAVE_BASE, the last entry that the snapshot includes. */
         raft_term base_term;
@@ -517,8 +525,9 @@ struct raft_boot {
     /* Before the restart, the server may have promised a leader not to vote for others for up to
      * this long.  It waits that long before it votes again. */
     raft_msec promised_ms;
-    /* The cluster configuration that was in effect at the index `commit`.  The caller may instead
-     * pass the configuration at `base_index`.  This server need not be one of the members. */
+    /* A cluster configuration to start from: either the one in effect at the index `commit`, or the
+     * one at `base_index`.  The later configurations go in `configs`.  This server need not be one
+     * of the members. */
     struct raft_members members;
     /* The configuration entries in the log that are newer than `members`, oldest first. */
     const struct raft_config_at {

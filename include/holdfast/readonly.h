@@ -98,8 +98,9 @@ struct readonly_stats {
 MUST_CHECK enum err readonly_stats(struct readonly *readonly, struct readonly_stats *out);
 
 struct readonly_reader {
-    /* The id of the reading process in LMDB's reader table.  Holdfast's processes use random ids
-     * there, and other programs their pid. */
+    /* The id of the reading process in LMDB's reader table.  Normally LMDB uses the pid.  A
+     * Holdfast process uses a random number instead, because pids are not unique across
+     * containers. */
     long id;
     /* The pid of the reading process, or 0 if it is dead or runs in another pid namespace. */
     long pid;

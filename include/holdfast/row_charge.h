@@ -12,24 +12,25 @@
  * The charge decides whether a write is refused for lack of space, so all nodes must compute the
  * same value.
  *
- * A row in the middle of a table is charged as if its page had just been split in half.  A row of
- * TABLE_REVISIONS is assumed to be appended instead.  To get the charge of a row in the middle of
- * TABLE_REVISIONS, pass TABLE_KEYS.
+ * A row that is inserted between other rows costs more than an appended row, because splits leave
+ * pages half empty.  The function assumes that rows of TABLE_REVISIONS are appended, and that all
+ * other rows are inserted.  So if you insert a row into the middle of TABLE_REVISIONS, pass
+ * TABLE_KEYS as `table`.
  *
  * A transaction may split more pages than the charges of its rows pay for.  STATE_ROW_REWRITE_PAGES
  * covers those extra pages. */
 uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_size);
 
-/* The most pages that LMDB copies in order to change one row in the middle of a table.  The count
- * includes the leaf page, a second leaf (the neighbour, or the new half after a split), and the
- * branch pages above them.  It includes the same kinds of pages again for deleting an old value
- * that was so large that it was stored in separate parts.
+/* The most pages that LMDB copies in order to change one row in the middle of a table:
+ *   - the row's leaf page
+ *   - a second leaf: the neighbour, or the new half after a split
+ *   - the branch pages above those leaves
+ *   - as many pages again, to delete an old value that was large enough to be stored in parts
  *
- * The count excludes the top and the end of each B-tree, which a transaction copies only once for
- * all rows.
+ * Pages that a transaction copies only once for all its rows are not counted.  Those are the pages
+ * at the top of each B-tree, and the last pages, where rows are appended.
  *
- * A long key is split into segments, with one LMDB row each.  The count applies to each of those
- * rows. */
+ * A long key is stored as several LMDB rows, and each of them can need this many pages. */
 enum { STATE_ROW_REWRITE_PAGES = 8 };
 /* The state's file keeps this many spare pages allocated.  LMDB copies each page that it changes,
  * so even a write that adds no data needs free pages. */

@@ -19,8 +19,8 @@ enum {
     ROW_STREAM_TABLES = 10,
     ROW_STREAM_KEY_MAX = KEY_SIZE_MAX + 32,
     /* The trailer pads a stream to a multiple of this size, for the sake of etcdctl.  A backup that
-     * is sent through etcd's API has a SHA-256 hash appended, and etcdctl uses the file size modulo
-     * 512 to detect that the hash is present. */
+     * is sent through etcd's API has a 32-byte SHA-256 hash appended.  etcdctl recognizes the hash
+     * only if the file's size is 32 more than a multiple of 512. */
     ROW_STREAM_ALIGNMENT = 512,
     ROW_HEADER_SIZE = 6,
 };

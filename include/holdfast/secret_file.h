@@ -11,10 +11,10 @@
  * for that extra byte.  Fails if the file is larger, cannot be read, or is accessible to other
  * users.  On failure, returns false and writes a message to `why`, a buffer of WHY_MAX bytes. */
 bool secret_file_read(const char *path, size_t max, char *out, size_t *size, char *why);
-/* Like secret_file_read, but more lenient, so that a wrong file mode does not keep a node from
- * starting.  If all users may read the file, the function removes that access.  If only the file's
- * group may read it, the function logs a warning.  A file that others may write is still
- * refused. */
+/* Like secret_file_read, but also accepts a file that other users may read, so that a wrong file
+ * mode does not keep a node from starting.  A world-readable file has its mode corrected.  A file
+ * that is just group-readable causes a warning in the log.  A file that other users may write is
+ * still refused. */
 bool secret_file_protect_and_read(const char *path, size_t max, char *out, size_t *size, char *why);
 
 /* Returns true if `path` is a regular file or does not exist.  Otherwise returns false and writes a

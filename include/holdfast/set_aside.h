@@ -15,14 +15,14 @@ struct set_aside {
         SET_ASIDE_NOTHING,
         /* Keep a copy of the log entries.  It replaces any earlier copy of entries. */
         SET_ASIDE_ENTRIES,
-        SET_ASIDE_STATE, /* Keep the log entries, and also the state that the snapshot replaces. */
+        SET_ASIDE_STATE, /* Keep a copy of both the log entries and the old state. */
     } what;
     struct raft_position after; /* Only the log entries after this position are kept. */
 };
 
-/* Data that is set aside (saved before a snapshot replaces it) goes into a subfolder of the data
- * directory.  Each subfolder is laid out like a data directory, so that the offline tools can read
- * it. */
+/* The subfolder of the data directory that holds the log entries saved by SET_ASIDE_ENTRIES.  Like
+ * the folders for old states below, it is laid out like a data directory, so that the offline tools
+ * can read it. */
 #define SET_ASIDE_ENTRIES_DIRECTORY "set-aside.log"
 enum { SET_ASIDE_STATES_MAX = 8 };
 /* Returns the name of a folder in which an old state is kept after a snapshot has replaced it:

@@ -36,10 +36,10 @@ enum snapshot_job_type {
     SNAPSHOT_COPY,
     /* Reads up to `size` bytes at `offset` of the outgoing snapshot `file` into `bytes`. */
     SNAPSHOT_READ,
-    /* Moves the outgoing snapshot with the number `file` to a temporary file, if the disk has
-     * space.  A snapshot that is read directly from the state's file keeps LMDB from reusing freed
-     * pages, and this job ends that.  Submit it only if SNAPSHOT_COPY has set `streamed`, and not
-     * again after it has succeeded. */
+    /* Moves the outgoing snapshot `file` to a temporary file, if the disk has space.  Until then,
+     * the snapshot is read from the state's file, in a read transaction that keeps LMDB from
+     * reusing freed pages.  Submit this job only if SNAPSHOT_COPY has set `streamed`, and not again
+     * after it has succeeded. */
     SNAPSHOT_SPOOL,
     SNAPSHOT_DROP, /* Frees the outgoing snapshot `file`. */
     /* Begins to receive the snapshot that `info` describes, and drops any other incoming snapshot.
@@ -62,9 +62,9 @@ enum snapshot_job_type {
      * scrub, as a side effect.) */
     SNAPSHOT_END_SCRUB,
     /* Defragments the state by making a compact copy of it, and describes the copy in `info`.  The
-     * copy's file gets `size` bytes of extra disk space.  The job drops any incoming snapshot, and
-     * the copy becomes the incoming snapshot, already verified.  Do not write to the state until
-     * the copy is installed. */
+     * copy's file gets `size` bytes of extra disk space.  Install the copy like a snapshot that was
+     * received and verified, and do not write to the state until then.  If a snapshot was being
+     * received, this job drops it. */
     SNAPSHOT_REWRITE,
 };
 

@@ -48,8 +48,8 @@ static inline bool state_table_is_replicated(enum state_table table)
  * the ids or positions that some tables add to it. */
 enum { STATE_KEY_MAX = KEY_SIZE_MAX + 32 };
 
-/* The largest row size (key, value and checksum) at which two rows still fit into an LMDB page of 4
- * KiB.  The store cuts a larger row into parts of at most one page. */
+/* A row of at most this many bytes (key, value and checksum) is stored whole.  Two such rows just
+ * fit into an LMDB page of 4 KiB.  The store cuts a larger row into parts of at most one page. */
 enum { STATE_WHOLE_ROW_MAX = 2030 };
 
 struct state_change {
@@ -71,8 +71,8 @@ struct state_job {
 struct state_stats {
     uint64_t commits, changes_written, commit_us_total, commit_us_max;
     uint64_t map_bytes, used_bytes;
-    /* The share of `used_bytes` that belongs to TABLE_REVISIONS and to large rows of any table.  It
-     * is 0 if it is not known. */
+    /* How many of the `used_bytes` hold TABLE_REVISIONS, or large values that are stored in several
+     * parts.  0 if that is not known. */
     uint64_t revisions_bytes;
     struct store_space space;
 };
@@ -161,10 +161,10 @@ struct state_store {
     bool exceeds_memory;
     /* The total time that reads have waited for pages that were not in the page cache. */
     uint64_t waited_us;
-    /* Counts the extra work of verifying long keys, which are stored in segments of
-     * KEY_SEGMENT_SIZE bytes.  Whenever a read verifies a key's checksum, the counter grows by one
-     * for each segment after the first.  Callers cannot compute this count themselves, because a
-     * search for an absent key also verifies the two neighbouring keys. */
+    /* Counts the work that reads spend on long keys, so that callers can charge it to their time
+     * budget.  A long key is stored in segments of KEY_SEGMENT_SIZE bytes.  Each time a read
+     * verifies a key's checksum, the counter grows by one for each segment after the first.  This
+     * includes the two neighbouring keys that a search for an absent key verifies. */
     uint64_t verified_segments;
 
     /* While `no_wait` is true, a get that needs a page from the disk may return ERR_OVERLOADED

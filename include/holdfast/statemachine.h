@@ -35,9 +35,8 @@ struct statemachine;
  * microsecond.  WORK_SLICE (about 1.6 ms) is a typical budget for one call into the state
  * machine. */
 enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
-/* Converts the budget of processor time, which is counted in units of work, into memory.  One unit
- * that is spent on applying entries, or on deleting compacted versions, adds at most about this
- * many bytes to the write buffer. */
+/* The approximate upper bound on the bytes that one unit of work adds to the write buffer.  It
+ * holds both for applying entries and for deleting compacted versions. */
 enum { WORK_BUFFER_BYTES = 32 };
 /* The minimum cost of changing one table row, in units of work.  WORK_PER_US units take about a
  * microsecond. */
@@ -59,17 +58,17 @@ void statemachine_free(struct statemachine *sm);
  * entry, so RAFT_NOOP entries must be applied too.  `result` and the data that it points to are
  * valid until the next call.
  *
- * A member announces its name and addresses with a COMMAND_ANNOUNCE.  That command gets the result
- * ERR_BAD_REQUEST if the state has a configuration that does not include the member.  It gets
- * ERR_TOO_LARGE if MEMBERS_MAX other members have announced themselves.
- *
  * The state may be flushed while an entry is partly applied, but reads do not see the entry's
  * partial changes.  If the state was loaded from such a flush, this function first rolls those
  * changes back.
  *
  * Returns ERR_FOREIGN, without applying the entry, if this release does not know the entry's format
  * (see record_unknown_part).  After ERR_FOREIGN, ERR_CORRUPT or ERR_IO the node must stop, and
- * statemachine_seal returns no further batch to flush. */
+ * statemachine_seal returns no further batch to flush.
+ *
+ * A refused command is reported in `result->err`.  For example, a COMMAND_ANNOUNCE (a member's name
+ * and addresses) gets ERR_BAD_REQUEST if the stored configuration omits that member, and
+ * ERR_TOO_LARGE if MEMBERS_MAX other members have announced themselves. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
                                             uint64_t *work, struct command_result *result,
                                             bool *done);
@@ -82,8 +81,9 @@ bool statemachine_is_applying(const struct statemachine *sm);
 /* Returns the index of the last entry whose effect is visible to reads of keys.  This is normally
  * the applied index.
  *
- * It is one higher if the only work left in the next entry is to delete a range of keys, or the
- * keys of a lease.  Reads then skip those keys instead of waiting for the deletion. */
+ * The result is one higher while the next entry is finished except for a bulk delete (of a key
+ * range, or of a lease's keys).  Reads do not wait for that delete.  They treat the keys as already
+ * gone. */
 raft_index statemachine_readable(const struct statemachine *sm);
 /* Returns the latest revision that reads can see.  This is the revision at the log index that
  * statemachine_readable returns.  An empty store has revision 1. */
@@ -144,9 +144,10 @@ struct buffer_usage {
     uint64_t appended_bytes; /* The part of `bytes` that holds new rows of TABLE_REVISIONS. */
     /* The most that the buffer's rows can add to the state's file, in bytes (state_row_charge). */
     uint64_t charge;
-    /* The total number of segments in the buffered keys.  The store splits a long key into segments
-     * of KEY_SEGMENT_SIZE bytes.  Rows that are appended to the end of TABLE_REVISIONS are not
-     * counted. */
+    /* The number of buffered rows, used to bound how many pages a flush can rewrite.  A row with a
+     * long key counts once for each KEY_SEGMENT_SIZE bytes of the key, rounded up, because the
+     * store needs that many LMDB rows for it.  Rows that are appended to the end of TABLE_REVISIONS
+     * are not counted. */
     uint64_t segments;
     /* The estimated number of pages that flushing this buffer rewrites, in all tables except
      * TABLE_REVISIONS. */
@@ -154,7 +155,8 @@ struct buffer_usage {
     /* How many pages of TABLE_REVISIONS a flush probably rewrites, mostly to delete compacted
      * versions. */
     uint64_t swept_pages;
-    /* The approximate size of the compacted versions that a flush of this buffer deletes. */
+    /* About how many bytes a flush of this buffer frees, by deleting old versions of keys that a
+     * compaction has discarded. */
     uint64_t freed_bytes;
 };
 /* Estimates how many bytes of existing LMDB pages a flush of `buffer` will rewrite.  The estimate

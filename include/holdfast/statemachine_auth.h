@@ -57,11 +57,12 @@ bool statemachine_permits(const struct statemachine *sm, const struct command *c
 /* A list of roles and tokens.  Each is encoded as the command that creates it, so decode them with
  * role_decode and token_decode (command_auth.h). */
 struct auth_list {
-    /* If the caller sets this flag, the list holds only the token of the client that made the
-     * request, if it has one, and that token's roles. */
+    /* Set this to list only the requesting client's token and that token's roles.  The list is then
+     * empty for a client without a token. */
     bool own;
-    /* If `own` is set, the caller may set this to the name of a token, which is then listed instead
-     * of the requester's token.  Only a node (CREDENTIAL_NODE) may do so, never a client. */
+    /* If `own` is set, this may name a token to list in place of the requester's own.  The list
+     * includes that token's roles.  Set it only for requests that the node itself makes
+     * (CREDENTIAL_NODE), never for a client's. */
     struct slice user;
     uint32_t n_roles, n_tokens;
     /* The roles are sorted by name, and the tokens by id. */

@@ -1,9 +1,10 @@
-/* statemachine_charges.h - reports how much disk space the writes have used
+/* statemachine_charges.h - reports an upper bound on the disk space that the writes have used
  * (src/statemachine/charges.c).
  *
- * The *charge* of a change is the most that it can add to the state's file, in bytes.  The
- * leader sets a limit on the total of all charges, so that no committed write can overfill a
- * disk.  A put that creates a key is also charged for the key's later delete. */
+ * The *charge* of a change is the most that it can add to the state's file, in bytes.  The leader
+ * sets a limit on the total of all charges, so that no committed write can overfill a disk.  A
+ * delete needs space too, but must still work at that limit.  So the put that creates a key is
+ * charged for the key's delete in advance. */
 #ifndef HOLDFAST_STATEMACHINE_CHARGES_H
 #define HOLDFAST_STATEMACHINE_CHARGES_H
 
@@ -24,9 +25,10 @@ struct charges {
     /* The part of `charged` that is reserved in advance, so that all existing keys can be
      * deleted. */
     uint64_t prepaid;
-    /* The bytes to keep free so that a delete with an idempotency key can store its result even
-     * when the store is full.  These bytes are not part of `charged`.  Instead, each member leaves
-     * them out of the space that it offers to the leader for new writes. */
+    /* A delete with an idempotency key stores its result, which takes space.  Each member keeps
+     * this many bytes free for such results, so that deletes work even when the store is full.  The
+     * member subtracts these bytes from the free space that it reports to the leader.  They are not
+     * part of `charged`. */
     uint64_t result_reserve;
 };
 /* How much space the writes have used, and the limits at which further writes are refused. */
@@ -38,16 +40,17 @@ struct state_account {
     /* A write is refused if it would raise `data_bytes`, the size of the current keys and values,
      * above `quota`.  A quota of 0 means no limit. */
     uint64_t data_bytes, quota;
-    /* Running totals of the most disk space that writes can have used, as of the last completed
-     * flush. */
+    /* `charged` and the other totals of struct charges, as the last completed flush wrote them to
+     * disk. */
     struct charges durable;
 };
 struct state_account statemachine_account(const struct statemachine *sm);
 /* Estimates how many bytes `command` will add to the state's file.  The real growth may be lower.
  * It may also be higher: for example, a revert writes old values that are not in the command.
  *
- * Returns 0 for a transaction in which one branch only deletes keys, and for a retry whose result
- * is already stored. */
+ * When the cluster is full, the leader refuses every command whose estimate is above 0.  Two kinds
+ * of command must still get through, so their estimate is 0: a transaction with a branch that only
+ * deletes keys, and a retry whose result is already stored. */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command);
 
 #endif

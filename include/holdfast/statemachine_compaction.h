@@ -28,14 +28,14 @@ uint64_t statemachine_compacted(const struct statemachine *sm);
 uint64_t statemachine_horizon(const struct statemachine *sm);
 /* Returns the approximate size of all changes after the compaction revision. */
 uint64_t statemachine_history_bytes(const struct statemachine *sm);
-/* Returns the approximate size of the changes that a compaction has discarded, but that this node
- * has not begun to delete.  These are the changes discarded since the last call of
+/* A compaction only makes old changes unreadable, and a sweep deletes them later.  Returns the
+ * approximate size of the changes that wait for a sweep: those compacted since the last call of
  * statemachine_begin_sweep. */
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
-/* Sets *revision to the latest revision up to which the history may be compacted.  Compacting up to
- * a revision is allowed in either of two cases:
- *   - At least `bytes` of changes remain afterwards.
- *   - `time_ms` is not 0, and all dropped revisions are older than `time_ms`.
+/* Sets *revision to the latest revision up to which the history may be compacted.  The newest
+ * `bytes` of changes must be kept, except for changes from before the time `time_ms`.  If `time_ms`
+ * is 0, there is no such exception.
+ *
  * If nothing more may be compacted, sets *revision to the revision of the last compaction
  * (statemachine_compacted). */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,

@@ -16,9 +16,9 @@ bool statemachine_is_importing(const struct statemachine *sm);
 /* Returns the oldest revision at which a new watch may begin.  This is normally the revision up to
  * which the history is compacted.
  *
- * After an import from etcd, that revision may be the one at which the keys were copied.  The
- * import did not copy that revision's deletes, so a watch could not report them.  The function then
- * returns the following revision. */
+ * The exception is a history that begins with an import from etcd.  If the import copied the keys
+ * as of revision R, this returns R + 1.  The copy does not show which keys R deleted, so a watch
+ * from R would miss those deletes. */
 uint64_t statemachine_oldest_changes(const struct statemachine *sm);
 
 #endif

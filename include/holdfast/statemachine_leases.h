@@ -53,8 +53,8 @@ struct lease {
 
     /* ---- fields that are not replicated, which the node sets while it is the leader */
 
-    /* When the leader next checks the lease for expiry.  Set it only with
-     * statemachine_lease_due. */
+    /* The time at which the leader next checks whether the lease has expired.  The leases are
+     * sorted by this field, so change it only with statemachine_lease_due. */
     uint64_t due_ms;
     raft_term term;   /* The Raft term in which `due_ms` was set, or 0 if it is not set. */
     raft_term ending; /* The Raft term in which this node proposed to expire the lease, or 0. */

@@ -76,7 +76,7 @@ struct list_query {
     struct slice match;
     /* If not empty, groups keys into folders, as in a directory listing.  With the prefix "a/" and
      * the delimiter "/", the keys "a/b/1" and "a/b/2" yield the single item "a/b/", whose revision
-     * is 0.  If `after` lies in a folder, the list continues behind that whole folder. */
+     * is 0.  If `after` is "a/b/1", the list skips the rest of the folder "a/b/". */
     struct slice delimiter;
     /* If not NULL, the list visits only the keys that these permissions allow to be read. */
     const struct auth_rights *reader;
@@ -117,8 +117,8 @@ struct list_result {
     struct kv_page items;
     uint64_t n; /* The number of items, or for a `count_only` query the number of keys. */
     /* How many keys a `changed_only` query has skipped because they did not change.  This number
-     * can differ between nodes, because each node removes the tombstones of deleted keys at its own
-     * pace after a compaction. */
+     * can differ between nodes.  It may include keys that were deleted long ago, and each node
+     * forgets those keys at its own pace after a compaction. */
     uint64_t unchanged;
     /* True if the page is finished.  False if the work budget ran out first: then call
      * statemachine_list again with the same arguments. */
@@ -126,9 +126,9 @@ struct list_result {
     bool more; /* True if the page is complete and the range has further keys. */
     /* The key after which the list continues.  If `more` is set, this is the page's last key. */
     struct blob *last;
-    /* Only statemachine_list uses this field.  A list may skip keys that the client may not read,
-     * or keys that a delimiter groups into one folder.  After a skip, this is the key at which the
-     * list resumes. */
+    /* Private to statemachine_list.  A list can jump over a whole range of keys, such as all keys
+     * that a delimiter groups under one prefix.  This is the key at which the list resumes after
+     * the latest jump, or NULL if there was none. */
     struct blob *bound;
     /* Only statemachine_list uses this field.  It holds the state of a paused count, or is NULL. */
     struct count_progress *count_progress;
@@ -147,21 +147,23 @@ struct changes_query {
     /* Only changes of keys from `lower` up to, but not including, `upper` are returned.  An empty
      * slice means no bound. */
     struct slice lower, upper;
-    /* Each change at or after this revision is returned with the key's previous version, unless a
-     * compaction may already have deleted that version on this node.  0 means that previous
-     * versions are never returned. */
+    /* From this revision on, each change is returned together with the key's previous version.  0
+     * turns that off.  The previous version is left out if this node may already have deleted it
+     * after a compaction. */
     uint64_t previous_from;
     bool keys_only;
     /* Once the output has this many bytes, the call stops at the end of the current revision. */
     size_t bytes_max;
-    /* The call stops in the middle of a revision once it has examined this many bytes of it. */
+    /* Limits the work on one large revision.  Once the call has examined this many bytes of changes
+     * within a single revision, it stops without finishing that revision. */
     size_t revision_bytes_max;
     struct slice match; /* If not empty, only keys that match this pattern (pattern.h) count. */
-    /* If not 0, the call stops at the end of a revision once it has spent this much of `*work`, the
-     * time budget passed to statemachine_changes.
+    /* A further limit on processor time, or 0 for none.  The call stops at the end of a revision
+     * once it has spent this much of `*work`, the budget passed to statemachine_changes.
      *
-     * Passing a small `*work` would also stop the call, but would hide its true cost.  The last
-     * revision may overrun the budget, and `*work` cannot drop below 0 to show that. */
+     * Use this field to give one query a small part of a larger budget.  If `work_max` is 10 and
+     * the first revision costs 50, all 50 are subtracted from `*work`.  Passing a `*work` of 10
+     * would leave 40 uncounted, because `*work` stops at 0. */
     uint64_t work_max;
 };
 /* Appends to `out` the changes that `query` selects, oldest first.  *at says where to start, as a
@@ -175,9 +177,9 @@ MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct c
                                          struct kv_position *at, struct kv_page *out,
                                          uint64_t *work);
 
-/* Selects the changes that statemachine_history returns.  The available history has two parts: all
- * changes after the compaction revision, and the version that each key had at the compaction
- * revision. */
+/* Selects the changes that statemachine_history returns.  All changes after the compaction revision
+ * are available.  Of the older changes, only those remain that gave a key the version it had at the
+ * compaction revision. */
 struct history_query {
     struct slice key;    /* The key whose history is wanted.  If it is empty, `prefix` applies. */
     struct slice prefix; /* If `key` is empty, the history covers all keys with this prefix. */
@@ -190,8 +192,9 @@ struct history_query {
     bool keys_only;
     /* The most changes to return, at least 1.  A page also ends at PAGE_BYTES_MAX bytes. */
     uint32_t limit;
-    /* Listing the history of a prefix means scanning the changes of all keys.  The page then ends
-     * after this many bytes have been scanned, however few changes have matched. */
+    /* Limits the work for one page of a prefix's history, which is found by scanning the changes of
+     * all keys.  The page ends once this many bytes have been scanned, even if few or no changes
+     * have matched. */
     uint64_t examined_max;
 };
 

@@ -26,9 +26,9 @@ enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
  * says why, and the result is `jump->latest.revision` plus a fixed step instead. */
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
 
-/* The arguments of statemachine_restore, which rolls the state back to `revision`.  The restored
- * cluster later skips ahead to a revision that the old cluster cannot have reached.  `latest` and
- * `min_revision` are the inputs for choosing that revision (see jump_target). */
+/* The arguments of statemachine_restore, which rolls the state back to `revision`.  The other two
+ * fields are for jump_target, which later picks a new, much higher revision for the restored
+ * cluster to continue at. */
 struct restore_point {
     uint64_t revision;
     struct moment latest; /* The state's last revision and its time, from before any rollback. */
@@ -46,8 +46,9 @@ struct restore_point {
 MUST_CHECK enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
                                          uint64_t *work, bool *done);
 /* Returns true if the state was restored from a backup and has applied no log entry since.  The
- * next entry will raise the revision above all revisions of the old cluster.  Until then, clients
- * must not see the state. */
+ * next entry will raise the revision above all revisions of the old cluster.  Clients must not see
+ * the state before that jump, because the old cluster may have used the same revision numbers for
+ * other data. */
 bool statemachine_awaits_jump(const struct statemachine *sm);
 
 #endif

@@ -19,7 +19,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* This is LMDB's usual page size.  Use it only for estimates, because a file may have another. */
+/* LMDB's usual page size.  Use it only for estimates, because a file's real page size may
+ * differ. */
 enum { PAGE_BYTES = 4096 };
 
 /* How much disk space a store holds, and how much more it could get.
@@ -49,7 +50,8 @@ struct store_space {
     uint32_t page_bytes;
     /* True if the file system needs new blocks to overwrite old ones, as btrfs does.  The store
      * then reserves disk space in a separate filler file, which it shrinks when it needs the space.
-     * If a snapshot of the file system shares the filler's blocks, shrinking may free nothing. */
+     * This reserve is not guaranteed: a btrfs or ZFS snapshot can keep the filler's blocks in use
+     * after the filler has shrunk. */
     bool copies_on_write;
     bool blocked; /* True while the store cannot carry out a write for lack of disk space. */
     enum shortage shortage; /* Why the file system refused the store's last allocation. */

@@ -55,9 +55,9 @@ struct admission {
     /* The tokens that the node has recently found valid.  Each of these tokens gets its own rate
      * limits. */
     struct recent_keys verified;
-    /* The cookies that the node has recently found valid.  Each cookie holds an encrypted token.  A
-     * client can create any number of cookies, so if they were stored in `verified`, they could
-     * evict other clients' tokens. */
+    /* The cookies that the node has recently found valid.  Each cookie holds an encrypted token.
+     * Cookies are kept apart from `verified`, because one client can create any number of cookies,
+     * which would push other clients' tokens out of that set. */
     struct recent_keys verified_cookies;
     /* The login tokens (issued for a password) that were used here, with the time of the last
      * use. */
@@ -66,8 +66,9 @@ struct admission {
      * admission_guess_key.  A repeated attempt can then be refused without the slow password
      * check. */
     struct recent_keys bad_guesses;
-    /* A client is locked out for a while after too many failed authentications.  All current
-     * lockouts end by this time, so later requests can skip the lookup in `failures`. */
+    /* The time after which no address is locked out any more.  (An address is locked out for a
+     * while after too many failed authentications.)  Once this time has passed, requests skip the
+     * check for a lockout. */
     atomic_uint_fast64_t failures_until_ms;
     /* Not every refused request is written to the audit log.  `omitted` counts those that were left
      * out since admission_take_omitted last reported the count.  `omitted_ms` is the time of that
@@ -148,7 +149,7 @@ enum { CACHED_HEADER_SIZE = 7 + TOKEN_TEXT_SIZE };
 enum { SLOTS = 64, WORDS = (CACHED_HEADER_SIZE + 7) / 8 };
 
 static _Thread_local struct {
-    /* The header's value, padded with zeros.  It is all zeros in an unused slot. */
+    /* The value of the Authorization header, padded with zeros.  All zeros in an unused slot. */
     uint64_t header[WORDS];
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
@@ -399,9 +400,9 @@ uint64_t admission_address_key(const struct admission *admission, const char *ad
 }
 
 /* Returns the key under which `admission->verified` remembers a valid token.  The hash covers both
- * the token's id and the digest of its secret.  With only one of the two, an attacker could be
- * mistaken for this token's holder and use up its rate limit, for example just by knowing the
- * id. */
+ * the token's id and the digest of its secret, so only the exact token matches.  If it covered only
+ * the id, for example, anyone who knew the id would pass as verified, and could use up the token's
+ * rate limit. */
 static uint64_t hash_of_token(const struct admission *admission,
                               const struct credential *credential)
 {
@@ -427,8 +428,8 @@ static bool was_verified(const struct admission *admission, const struct credent
     return recent_keys_get(&admission->verified, hash_of_token(admission, credential)) != 0;
 }
 
-/* For a verified token, the rate limits count requests under a hash of the token's id alone.  So
- * the token and all browser cookies that were made from it share one limit. */
+/* A token is identified by its id, not by the secret or cookie that the client has sent.  A token
+ * and all browser cookies made from it therefore share one rate limit. */
 uint64_t admission_client_key(const struct admission *admission,
                               const struct credential *credential, uint64_t address_key)
 {
@@ -490,9 +491,9 @@ bool admission_has_failures(const struct admission *admission, uint64_t now_ms)
 
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms)
 {
-    /* Note the time by which every lockout will have ended.  The rate limiter for failed
-     * authentications drains a full bucket in FAILURES_MS.  Allow twice that time, because
-     * concurrent failures may have overfilled the bucket. */
+    /* Note the time by which every lockout will have ended.  A lockout normally ends within
+     * FAILURES_MS of the last failure.  Allow twice that time, because concurrent failures can take
+     * an address beyond its limit, which lengthens its lockout. */
     atomic_store_explicit(&admission->failures_until_ms, now_ms + 2 * FAILURES_MS,
                           memory_order_relaxed);
     rate_limiter_charge(admission->failures, admission_address_key(admission, address), 1, now_ms);

@@ -21,9 +21,9 @@ enum { WAYS = 8 };
 
 struct bucket {
     uint64_t client_key, at_ms;
-    /* How much the client has used and has not yet drained from this leaky bucket, as of `at_ms`.
-     * The amount is multiplied by the limiter's `period_ms`.  It then falls by exactly `limit` each
-     * millisecond, so no fractions are needed. */
+    /* The bucket's level at the time `at_ms`.  Each unit that the client uses adds `period_ms`, and
+     * each millisecond subtracts `limit`.  So the bucket drains `limit` units per period, without
+     * any fractions. */
     uint64_t fill;
 };
 
@@ -83,8 +83,8 @@ static void leak(const struct rate_limiter *limiter, struct bucket *bucket, uint
 }
 
 /* Returns the client's leaky bucket, drained up to `now_ms`.  If the client has no bucket, returns
- * NULL unless `make` is true.  With `make`, the client gets an existing bucket: `client_key`
- * selects a set of WAYS buckets, and the client takes over the emptiest of those. */
+ * NULL, or gives the client an empty bucket if `make` is true.  The table has a fixed size, so the
+ * new bucket replaces the emptiest of the WAYS buckets that `client_key` maps to. */
 static struct bucket *find(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms,
                            bool make)
 {

@@ -1,9 +1,10 @@
 /* rate_limiter.h - limits the rate of each client, using a table of fixed size.  The caller decides
  * what is counted, such as requests or bytes.
  *
- * For example, with a limit of 10 requests per 1000 ms, an idle client may send 10 at once.  That
- * uses up its allowance.  A request is admitted as soon as any allowance has returned, so the 11th
- * may follow a millisecond later.  From then on, one request is admitted every 100 ms. */
+ * For example, with a limit of 10 requests per 1000 ms, an idle client may send 10 at once.  Its
+ * allowance is then 0, and grows back by 0.01 requests per millisecond.  Any allowance above 0
+ * admits a whole request, so the 11th may follow a millisecond later.  From then on, one request is
+ * admitted every 100 ms. */
 #ifndef ADMISSION_RATE_LIMITER_H
 #define ADMISSION_RATE_LIMITER_H
 

@@ -5,9 +5,10 @@
  * that digest.  So the nodes need no further state and no shared secret.  The cookie works on every
  * node and across restarts, for exactly as long as the token does.
  *
- * A user with a password gets a new token at each login.  Anyone who has one of these tokens, even
- * an expired one, can compute the user's stored digest.  So for these users, the encryption key
- * also depends on the password's salt.
+ * For a user with a password, the digest alone would not be a safe key.  Each login gives the user
+ * a new token, but all these tokens have the same digest (credential.c).  Someone who found an
+ * expired token could compute that digest, and decrypt the user's current cookie.  So the
+ * encryption key also depends on the password's salt, which no token contains.
  *
  * Someone who steals the cookie lacks the key, and cannot decrypt the token.  Someone who steals a
  * backup has the key, but cannot forge a cookie, because the node still verifies the token inside

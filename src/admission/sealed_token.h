@@ -9,8 +9,8 @@
 #include <holdfast/blob.h>
 #include <holdfast/slice.h>
 
-/* A token is encrypted with a key that is derived from these two values, which the nodes store for
- * the token. */
+/* The inputs for the key that encrypts a token in a cookie.  Every node stores both values for each
+ * token, so any node can derive the key and decrypt the cookie. */
 struct seal {
     const unsigned char *digest; /* Points to the token's digest, of AUTH_DIGEST_SIZE bytes. */
     /* Points to the AUTH_SALT_SIZE bytes of the password's salt.  They are all zero for a token

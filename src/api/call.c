@@ -210,23 +210,23 @@ static void record_token_validity(struct call *call)
         admission_renew_login(admission, &call->op.credential, call_wall_ms(call));
 }
 
-/* Marks the request's token as confirmed if the node has just verified it against the latest state.
- * Later requests of the same API call then check only the identity that the token names.  This lets
- * a long stream continue after its login token expires or the password changes.
+/* One API call, such as a long stream, may submit many ops to the node.  If `op` has verified the
+ * client's token against the latest state, this function sets `is_confirmed`.  The call's later ops
+ * then check only the identity that the token names.  So the stream continues even if its login
+ * token expires or the password changes.
  *
- * A request that read only this node's local state does not confirm the token, because a lagging
- * node may still have the old password.  A watch does confirm it, because watches must be able to
- * start during an election.
+ * An op that read only local state does not set the flag, because a lagging node may have accepted
+ * an old password.  Watches are an exception, because they must be able to start during an
+ * election.
  *
- * A request that administers roles or tokens never confirms the token.  Otherwise a client with an
- * old password could undo the password change. */
+ * An op that administers roles or tokens never sets the flag.  Otherwise the call could still
+ * change the password after someone else has changed it, and so undo that change. */
 static void confirm_token(struct op *op)
 {
     bool saw_latest = (op_is_read(op) || op_is_write(op)) &&
                       (op->read.consistency == CONSISTENCY_LINEARIZABLE ||
-                       /* CONSISTENCY_AVAILABLE means linearizable if possible.  If the node had
-                        * read only its local state, it would have changed this field to a weaker
-                        * level. */
+                       /* This level was served as linearizable too.  A node that falls back to its
+                        * local state overwrites op->read.consistency with a weaker level. */
                        op->read.consistency == CONSISTENCY_AVAILABLE);
     bool has_verified = op->err == OK && op->need.identity && (saw_latest || op->type == OP_WATCH);
     bool administers_auth = (op->need.areas & AREA_AUTH) != 0;
@@ -303,8 +303,9 @@ static void on_rate_exceeded(struct call *call)
 
 static void return_to_worker(struct call *call, void (*next)(struct call *))
 {
-    /* If the call was abandoned while the node was still working on it, the call's HTTP worker may
-     * have been freed by now.  So free the call here, instead of passing it back to the worker. */
+    /* `abandoned` means that the HTTP call ended while the node was still working on its request.
+     * The call's HTTP worker may have been freed since then.  So free the call here, instead of
+     * passing it back to the worker. */
     if (call->abandoned) {
         call->submitted = false;
         call_end(call);
@@ -313,12 +314,12 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
     call_from_main(call, call->worker, next);
 }
 
-/* Submits the writes in the list `api->copying.due` to the node.  These writes copy stored values,
- * as a revert does, and have waited because a rate-limited client may run only one of them at a
- * time.  A write fails instead if its client is over the rate limit.
+/* Some writes, such as reverts, copy stored values.  A client with a limit on bytes per second may
+ * run only one such write at a time.  `api->copying.due` lists the writes whose turn has come.
+ * This function submits each to the node, or fails it if its client is over the limit.
  *
  * The node may complete a write inside node_submit, and the completion calls this function again.
- * `is_submitting` prevents that recursion. */
+ * `is_submitting` makes that inner call return at once. */
 static void submit_due_copying(struct api *api)
 {
     if (api->copying.is_submitting)
@@ -331,9 +332,10 @@ static void submit_due_copying(struct api *api)
         uint64_t wait_ms = admission_bytes_wait_ms(api->config.admission, call->client_key,
                                                    call->metered_bytes, now_ms);
         if (wait_ms == 0 && now_ms < call->op.deadline_ms && !api->detached) {
-            /* Replace the client's timeout with the maximum.  The bytes that a write copies count
-             * against the rate limit only when its result arrives.  A write that timed out could
-             * still be applied, and would escape the limit. */
+            /* Ignore the client's timeout from here on.  This write copies stored values, and only
+             * its result tells how many bytes to count against the client's rate limit.  With a
+             * short timeout, a client could have the write applied, but time out before the result
+             * arrives, and so never be charged. */
             call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
             node_submit(api->node, &call->op);
         } else {
@@ -402,9 +404,9 @@ static void submit_with(struct call *call, const struct parameters *parameters,
     op->read.consistency = parameters->consistency;
     op->read.min_revision = parameters->min_revision;
     op->read.max_stale_ms = parameters->max_stale_ms;
-    /* A watch that is already streaming does not request the node's status, so call->node is not
-     * updated.  With thousands of watches, copying the status for each would take most of the
-     * processor time. */
+    /* The node normally copies its status to `call->node` when the request completes.  With
+     * thousands of watches, those copies would take most of the processor time.  So skip the copy
+     * for a watch that has begun to stream its response (`call->http` is NULL from then on). */
     op->status = op->type == OP_WATCH && call->http == NULL ? NULL : &call->node;
     op->done = on_op_completed;
     op->user = call;

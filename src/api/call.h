@@ -176,9 +176,9 @@ struct call {
     bool is_metered; /* True if the call's bytes count against its client's rate limit. */
     /* The size of the request's URL and body, as counted by the rate limit. */
     size_t metered_bytes;
-    /* Some writes, such as reverts, copy values that are already stored.  If a client has a limit
-     * on bytes per second, its writes of that kind run one at a time.  These fields queue such a
-     * write until it may run (call.c). */
+    /* These fields queue a write that copies stored values, such as a revert (call.c).  The size of
+     * that write is known only afterwards.  So a client with a rate limit on bytes must run these
+     * writes one at a time, or it could evade the limit. */
     struct {
         bool is_metered;
         TAILQ_ENTRY(call) link;

@@ -2,8 +2,9 @@
  * much of each resource a call holds.  All HTTP workers use the same budgets.
  *
  * If one client filled the node's request queues, the node would refuse the requests of all
- * clients.  So the budgets for reads, writes and watches are smaller than those queues.  A client
- * that has used up a budget still leaves room in the queues for other clients. */
+ * clients.  So the budgets for reads, writes and watches are smaller than those queues.  When one
+ * client has used up a budget, clients that hold much less may still exceed the budget (budget.h),
+ * and the queues have room for their requests. */
 #include "client_budgets.h"
 
 #include <holdfast/admission.h>
@@ -76,8 +77,8 @@ bool call_hold(struct call *call, enum api_budget which, uint64_t amount)
 
 void call_release(struct call *call, enum api_budget which, uint64_t amount)
 {
-    /* Return before touching `call->worker`.  A call that has nothing left to release may outlive
-     * the server and its workers. */
+    /* At shutdown, a call that the node is still working on may outlive its worker.  Such a call
+     * has already released everything, so return without touching `call->worker`. */
     if (amount == 0)
         return;
     call->held[which] -= amount;

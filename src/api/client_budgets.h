@@ -7,9 +7,9 @@
 #include "call.h"
 #include "http_worker.h"
 
-/* If a budget that all clients share is exceeded, some calls are ended to make room after this
- * delay.  The same delay separates the rounds of ending calls.  It is long enough for the node to
- * release the watches that the previous round has cancelled. */
+/* When a budget that all clients share is exceeded, the server waits this long, and then ends some
+ * calls to make room.  It repeats this while the budget stays exceeded.  The delay gives the node
+ * time to release the watches of the ended calls before the budget is checked again. */
 enum { EVICTION_DELAY_MS = 250 };
 
 void budgets_init(struct api *api);

@@ -28,9 +28,9 @@ static bool is_etcd_stream(const struct call *call)
 /* Returns true if the call belongs to `client`, and ending it would free some of the budget `which`
  * (memory or watches).
  *
- * A stream of etcd's API is a special case.  Its watches are counted on its child calls, and only
- * its memory is counted on the stream's own call.  Ending the stream frees both, so the stream
- * qualifies for either budget if it holds any memory. */
+ * For a stream of etcd's API, held[BUDGET_WATCHES] is no guide, because the stream's watches are
+ * counted on its child calls.  But each watch also reserves memory on the stream's own call.  So
+ * the function tests the stream's memory for both budgets. */
 static bool can_free(const struct call *call, enum api_budget which, uint64_t client)
 {
     if (call->client_key != client || call->is_evicted)

@@ -32,8 +32,8 @@ enum {
     PROBE_TIMEOUT_MS = 400,
     EVICT_AFTER_MS = 1000,
     REFRESH_MS = 50,
-    /* The number of libevent priorities in a worker thread's loop.  Client sockets and the tasks
-     * from other threads share the less urgent priority. */
+    /* A worker thread's loop has the libevent priorities 0 (urgent) and 1.  Client sockets and the
+     * tasks from other threads both use 1, so neither can starve the other. */
     PRIORITIES = 2,
 };
 
@@ -104,9 +104,8 @@ static struct http_config listen_config(const struct worker *worker)
         .write_timeout_ms = TCP_SILENCE_MS,
         .cancel = on_cancel,
         .error_headers = on_error_headers,
-        /* Client connections get the lowest event priority, so that the node's event loop handles
-         * Raft messages first.  A worker thread's event loop uses this same priority for the tasks
-         * that deliver the results of requests. */
+        /* Client connections get the lowest event priority.  If the worker runs on the node's own
+         * event loop, Raft messages are then handled first. */
         .priority = event_base_get_npriorities(worker->base) - 1,
     };
 }
@@ -280,8 +279,9 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
     TAILQ_INIT(&worker->calls);
     TAILQ_INIT(&worker->streams);
     worker->ops = memory_new_array(PROGRAM_OPS_MAX, sizeof *worker->ops);
-    /* Fill the worker's cached copy of the node's status.  No worker thread is running yet, so the
-     * node supplies the status before this call returns. */
+    /* Fill the worker's cached copy of the node's status.  Once the worker has its own thread, this
+     * call only requests a refresh.  Here it has no thread yet, so the call goes straight to the
+     * node, and fills the cache before returning. */
     worker_node_status(worker);
     if (base == NULL && !init_own_loop(worker))
         return false;

@@ -68,8 +68,9 @@ enum api_budget {
      * results. */
     BUDGET_MEMORY,
     BUDGET_WATCHES,
-    /* No request is ever evicted to make room in the next three budgets.  A request holds its share
-     * only until its deadline, so room frees up by itself. */
+    /* When the two budgets above are exceeded, running requests are ended to make room.  The next
+     * three budgets only refuse new requests.  That is enough, because every read, write and login
+     * ends by its deadline. */
     BUDGET_READS,
     BUDGET_WRITES,
     BUDGET_LOGINS,
@@ -150,8 +151,9 @@ struct api {
     struct budget budgets[API_BUDGETS];
     /* The budget for the request and response buffers of all workers' connections. */
     struct budget buffers;
-    /* The queue of writes that copy stored values, such as reverts (call.c).  If a limit on bytes
-     * per second is set, each client may run only one of these writes at a time. */
+    /* The queue of writes that copy stored values, such as reverts (call.c).  Their size is known
+     * only afterwards, so many of them in parallel could evade a client's rate limit on bytes.  A
+     * client with such a limit therefore runs them one at a time. */
     struct {
         /* All queued writes, in order of arrival.  A write may run only if no earlier write of the
          * same client is in this list. */

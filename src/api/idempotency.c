@@ -26,8 +26,9 @@ static struct slice header(const struct call *call, const char *name)
 /* Returns a checksum of everything that decides what the request does.  Parameters that a retry may
  * change, such as the timeout, are left out.
  *
- * The upper 16 bits depend only on the route.  So even an attacker cannot make requests to two
- * different routes collide, which would hand a stored result to the wrong handler. */
+ * If requests to two different routes had the same checksum, one route's handler could get a result
+ * that was stored for the other.  An attacker could craft such requests.  To prevent that, the
+ * upper 16 bits are computed from the route alone. */
 static uint64_t fingerprint(const struct call *call)
 {
     const uint64_t ignored = PARAMS_FORWARDED | PARAM_IDEMPOTENCY | PARAM_WAIT;

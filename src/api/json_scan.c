@@ -290,8 +290,8 @@ struct cJSON *json_scan_next(struct slice *text, struct problem *problem)
     json_scan_at_end(&v.in);
     *text = slice_of(v.in.at, (size_t)(v.in.end - v.in.at));
 
-    /* Scan the value again, this time to copy it with its numbers in quotes.  The first scan has
-     * counted the JSON values, and each grows by at most two quotes. */
+    /* cJSON would round numbers above 2^53, so scan again to make a copy with every number in
+     * quotes.  Each of the `v.values` JSON values grows by at most two quotes. */
     char *copy = memory_grow(NULL, 1, value.size + 2 * (size_t)v.values);
     v = validator_of(value, problem);
     v.copy = copy;

@@ -87,12 +87,12 @@ static bool is_interrupted(struct call *call)
 
 /* ---- Reading the queue */
 
-/* Returns true if a listed key belongs to a client that holds or waits for this lock.  A lock's
- * keys have the form NAME/LEASE.  The listing has already left out keys that do not end in the id
- * of an existing lease.
+/* Returns true if a listed key belongs to a client that holds or waits for this lock.  Such a key
+ * has the form NAME/LEASE.  The listing contains only keys that end in the id of an existing lease.
  *
- * That leaves two kinds of keys to reject here: the keys of nested locks (NAME/x/LEASE), and
- * ordinary keys that happen to end in a short lease id, such as "users/1". */
+ * A key such as NAME/x/LEASE belongs to another lock, NAME/x.  A key such as "users/1" may be
+ * ordinary data that ends in a lease id by chance.  So a key counts only if it is attached to the
+ * lease that it names, or if the id is too long to be a coincidence. */
 static bool is_candidate(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
@@ -229,18 +229,22 @@ void lock_queue_abandon(struct call *call)
         guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
     is_first.scope = SCOPE_PREFIX;
     const struct kv_op unless_first[] = { is_first, dequeue };
-    /* If this call created the waiter's key, simply delete the key.  The delete is conditional, so
-     * it has no effect if a retry of the lock request has rewritten the key since. */
+    /* `position` is the create revision of the waiter's key.  If this call wrote the key at that
+     * revision, no earlier attempt of the request shares the key, so delete it.  If a later attempt
+     * has rewritten the key since, the revision condition in `dequeue` keeps the key from being
+     * deleted. */
     if (waiter->written_revision == waiter->position)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
     else if (waiter->counts_all_keys)
         lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
-    /* A retry of this request may already hold the lock through the same key.  So delete the
-     * waiter's key only if the key just ahead of it (its predecessor) is still in the queue.
+    /* All retries of a request share one key, and another retry may already hold the lock.
+     * Deleting the key would then release that lock.  So delete the key only if the predecessor,
+     * the key just ahead in the queue, still exists.  That proves that no retry has got the lock
+     * yet.
      *
-     * That test does not work if `polls` is set.  The predecessor's key is then no longer bound to
-     * its lease, and may still exist after its owner has lost the lock.  In that case, leave the
-     * waiter's key until the waiter's lease expires. */
+     * If `polls` is set, the predecessor proves nothing: it is no longer bound to its lease, so it
+     * may still exist after its owner has lost the lock.  In that case, leave the waiter's key
+     * until the waiter's lease expires. */
     else if (knows_keys_ahead(waiter) && !waiter->polls)
         lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
 }
@@ -285,8 +289,9 @@ static void on_watched(struct call *call)
         call->parameters.timeout_ms = waiter->timeout_ms;
         continue_waiting(call);
     } else if (!is_interrupted(call)) {
-        /* Give the lease renewal a long timeout, so that it can survive an election.  The timeout
-         * is limited only by the lease's time to live and by the time left for the lock request. */
+        /* Give the lease renewal a long timeout, so that it can survive an election.  The renewal
+         * may run until `waiter->timeout_ms` after the lock request's deadline, but never for
+         * longer than the lease's time to live. */
         uint64_t now_ms = call_now_ms(call);
         uint64_t left_ms = excess(waiter->deadline_ms, now_ms);
         call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, left_ms + waiter->timeout_ms);
@@ -409,14 +414,13 @@ static void on_entered(struct call *call)
 }
 
 /* Adds the waiter to the lock's queue, by writing a key that is named after the waiter's lease.
- * That key may exist already:
  *
- * In the REST API, the node chooses the lease id.  So an existing key comes from an earlier attempt
- * of the same request.  The key is overwritten, and keeps its place in the queue.
+ * In the REST API, the node chooses the lease id.  If the key exists already, an earlier attempt of
+ * the same request wrote it.  The key is then overwritten, and keeps its place in the queue.
  *
- * In etcd's API, the client chooses the lease id.  So an unrelated, older key may have the same
- * name.  If the existing key is not attached to the waiter's lease, the two guards (conditions)
- * below skip the write, and the wait ends with LOCK_REMOVED. */
+ * In etcd's API (`counts_all_keys`), the client chooses the lease id, so an unrelated key may have
+ * the same name.  The key is therefore written only if it is missing, or is already attached to the
+ * waiter's lease.  Otherwise the wait ends with LOCK_REMOVED. */
 void lock_queue_enter(struct call *call, struct slice value)
 {
     struct lock_waiter *waiter = call->ctx;
@@ -426,9 +430,10 @@ void lock_queue_enter(struct call *call, struct slice value)
     struct kv_op ops[] = { guard(key, ASPECT_EXISTS, RELATION_EQ, 1),
                            guard(key, ASPECT_LEASE, RELATION_EQ, waiter->lease),
                            { KV_SET, .key = key, .lease = waiter->lease, .value = value } };
-    /* A comparison that fails skips the next operation.  So if the key is missing, the lease check
-     * is skipped and the key is written.  If the key exists with a different lease, the write is
-     * skipped. */
+    /* A guard that fails skips the next operation.  With all three operations, that gives:
+     *   the key is missing          the lease guard is skipped, and the key is written
+     *   the key has our lease       the key is written
+     *   the key lacks our lease     the write is skipped */
     ops[0].skip = ops[1].skip = 1;
     if (waiter->counts_all_keys)
         call_write(call, command_encode_program(ops, 3), on_entered);

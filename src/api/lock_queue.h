@@ -42,8 +42,8 @@
 
 enum lock_wait_result {
     LOCK_ACQUIRED,
-    /* The waiter's key is gone, because the wait timed out, the lease ended or a client deleted the
-     * key. */
+    /* The waiter is no longer in the queue.  Either the waiter deleted its own key when the wait
+     * timed out, or the key's lease ended, or a client deleted the key. */
     LOCK_REMOVED,
     /* The client has hung up (`call->hung_up`), or the server is at its connection limit and has
      * cancelled the request to make room for other clients. */
@@ -53,9 +53,9 @@ enum lock_wait_result {
 
 struct lock_waiter {
     /* ---- Fields that the handler sets before it calls lock_queue_enter */
-    /* If true, every key under the lock's prefix counts as a place in the lock's queue, as etcd's
-     * clients expect.  If false, a key counts only if a client wrote it in order to request this
-     * lock. */
+    /* If true, the waiter waits for every older key under the lock's prefix, as etcd's clients
+     * expect.  If false, it waits only for the keys of other candidates (NAME/LEASE), and ignores
+     * unrelated keys under the prefix. */
     bool counts_all_keys;
     /* The waiter holds the lock once fewer than this many keys are ahead of its own.  By default,
      * the limit is 1.  For a higher limit, up to LOCK_HOLDERS_MAX, `ttl_ms` must be set and
@@ -65,10 +65,10 @@ struct lock_waiter {
     /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
      * client renews the lease itself. */
     uint64_t ttl_ms;
-    /* When the waiter gives up and leaves the queue.  Ignored if `ttl_ms` is 0. */
+    /* The time at which the waiter gives up and leaves the queue.  Ignored if `ttl_ms` is 0. */
     uint64_t deadline_ms;
-    /* The extra time after `deadline_ms` that a renewal of the lease may take before the request
-     * times out.  Ignored if `ttl_ms` is 0. */
+    /* A renewal of the lease may still be in progress at `deadline_ms`.  The renewal then gets at
+     * most this much extra time to finish.  Ignored if `ttl_ms` is 0. */
     uint32_t timeout_ms;
     void (*done)(struct call *call, enum lock_wait_result result);
     /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
@@ -109,10 +109,10 @@ struct lock_waiter {
     /* True if the key just ahead of the waiter's in the lock's queue may have changed since the
      * queue was last listed. */
     bool needs_scan;
-    /* A waiter normally watches the key just ahead of it in the queue, which is deleted when its
-     * lease ends.  `polls` is true if that key is no longer bound to its original lease.  The end
-     * of the lease would then neither delete the key nor fire the watch, so the waiter must
-     * poll. */
+    /* True if the waiter must poll to learn that the client ahead of it in the queue is gone.
+     * Normally that client's key is deleted when the client's lease ends, and the waiter watches
+     * for the delete.  But a plain put can detach the key from the lease, and then no delete will
+     * come. */
     bool polls;
     /* The key of the waiter just ahead in the lock's queue, followed by a NUL byte.  NULL if no
      * such waiter is known. */
@@ -139,9 +139,11 @@ void lock_queue_enter(struct call *call, struct slice value);
  * key did not exist, the flag `otherwise` is set in the write's result. */
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));
 
-/* Call when a request that waits for a lock is ending without the lock.  Removes the waiter from
- * the lock's queue, by deleting its key in the background.  All retries of a request share one key,
- * so the key is kept if another of those retries may already hold the lock. */
+/* Call when a request stops waiting for a lock without having got it.  Deletes the request's key
+ * from the lock's queue, in the background.
+ *
+ * The client may have sent the same request again, and that retry uses the same key.  If the retry
+ * may hold the lock by now, the key is kept, because deleting it would release the lock. */
 void lock_queue_abandon(struct call *call);
 /* Submits a write that cleans up after a call, such as ending its lease, and does not wait for the
  * result.  The write is accepted even while the node stops.  Takes over the caller's reference to

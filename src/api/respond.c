@@ -154,9 +154,10 @@ static void add_browser_headers(const struct call *call, int status, struct repl
     add_header(h, "Access-Control-Expose-Headers", "*");
     if (call->allows_cookie)
         add_header(h, "Access-Control-Allow-Credentials", "true");
-    /* Status 204 is the answer to a CORS preflight request.  The wildcard "*" is not enough here:
-     * browsers never let it cover the Authorization header, and ignore it altogether for a request
-     * with cookies.  So also name the headers and the method that such requests need. */
+    /* Status 204 is the answer to a CORS preflight request.  Browsers never let "*" cover the
+     * header Authorization, so name that header.  For a request with cookies, they ignore "*"
+     * altogether.  So also name what a watch with a cookie needs: the header Last-Event-ID, and the
+     * method of DELETE /watch/cookie. */
     if (status == 204) {
         add_header(h, "Access-Control-Allow-Methods", call->allows_cookie ? "DELETE" : "*");
         add_header(h, "Access-Control-Allow-Headers", "*, Authorization, Last-Event-ID");
@@ -230,8 +231,9 @@ void call_record_response(struct call *call, int status, uint64_t size)
 static void make_headers(struct call *call, int status, struct reply_headers *headers)
 {
     headers->n = 0;
-    /* A request to the etcd-compatible API has `call->dialect` set.  Error responses to such a
-     * request omit the common headers, which would reveal information about the cluster. */
+    /* The common headers reveal this node's name, the leader's address and the revision.  The REST
+     * API (`dialect` is NULL) sends them with every response.  The etcd-compatible API sends them
+     * only on success. */
     if (call->dialect == NULL || status == 200)
         reply_common_headers(call->worker, call->is_secure, call_node(call), headers);
     add_call_headers(call, status, headers);
@@ -583,8 +585,9 @@ static void fail_result(struct call *call)
 }
 
 /* For a write that failed with ERR_NO_SPACE, returns true if the cause was --quota and not a full
- * disk.  The state machine enforces the quota, so a write over the quota has a result.  A write
- * that fails because of a full disk has no result. */
+ * disk.  A write over the quota is refused by the state machine, which leaves its result in `op`.
+ * A write that does not fit on the disk is refused by the leader itself, so `op` has no such
+ * result. */
 static bool exceeds_quota(const struct op *op)
 {
     return op_write_result(op) != NULL;
@@ -623,8 +626,8 @@ void call_explain_no_space(const struct call *call, struct problem *problem)
     else if (status->role == RAFT_LEADER && status->shortage != SHORTAGE_BLOCKS)
         problem_set(problem, ERR_NO_SPACE, shortage_advice(status->shortage),
                     "the storage is full: on this node, %s", shortage_cause(status->shortage));
-    /* The default error hint (in the last branch) says that deletes still work.  That would be
-     * wrong here, because the refused write is itself a delete. */
+    /* A refused delete needs its own hint, because the default hint for ERR_NO_SPACE says that
+     * deletes still work. */
     else if (only_deletes(call))
         problem_set(problem, ERR_NO_SPACE,
                     "free disk space, or start the members that are down; to see which nodes lack "
@@ -689,9 +692,9 @@ void call_fail_op(struct call *call)
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);
     }
-    /* When ERR_IDEMPOTENCY_FULL is in `op->err`, as here, it means that the storage had no space to
-     * keep the response for retries.  The same code can also mean that there are too many
-     * idempotency keys, but fail_result reports that case. */
+    /* The leader has refused the write, because there is no disk space to store its response for
+     * retries.  The default text of this error would wrongly blame the number of idempotency keys,
+     * so replace it. */
     if (op->err == ERR_IDEMPOTENCY_FULL)
         problem_set(&problem, op->err,
                     "send the request without its Idempotency-Key, unless an earlier copy may "

@@ -33,8 +33,8 @@ struct http_stream *call_reply_stream(struct call *call, const char *content_typ
                                       const struct http_header *more, size_t n_more, uint64_t size,
                                       const struct http_stream_events *events);
 /* Returns "https://" or "http://", for a URL that points a client to any node of the cluster.
- * Assumes that all nodes accept the same scheme.  If TLS is optional, returns the scheme of the
- * client's own request, which used TLS if `secure` is true. */
+ * Assumes that all nodes accept the same scheme.  `secure` says whether the client's request used
+ * TLS.  If TLS is optional, `secure` decides the scheme. */
 const char *api_url_scheme(const struct api *api, bool secure);
 /* Formats call->etag as the value of an ETag header in `out`, and returns `out`. */
 const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX]);

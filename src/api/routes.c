@@ -284,10 +284,11 @@ static const struct route *find_route(struct http_request *request, bool from_no
 }
 
 /* The Host header is normally checked, to block requests from hostile web pages.  Returns true if
- * that check may be skipped when this request has no Origin header.  There are three such cases:
- *   - It calls an etcd method.  Those use POST, to which browsers always add Origin.
- *   - It asks for a monitoring route, which shows no stored data.
- *   - It requires a token, which a hostile page cannot supply. */
+ * this request needs no such check, provided that it has no Origin header.  There are three cases:
+ *   - The request calls an etcd method.  Those use POST, and browsers add Origin to every POST.
+ *     So a request without Origin does not come from a web page.
+ *   - The request is for a monitoring route, which shows no stored data.
+ *   - The request needs a token, which a hostile page cannot supply. */
 static bool is_safe_without_origin(const struct call *call)
 {
     const struct route *route = call->route;
@@ -296,9 +297,9 @@ static bool is_safe_without_origin(const struct call *call)
                           route->handle == health_get || route->handle == metrics_get);
     if (call->rpc != NULL || is_monitoring)
         return true;
-    /* The request is safe if it must carry a token, because a hostile web page does not know the
-     * token.  A client certificate gives no such protection, because the browser sends it
-     * automatically. */
+    /* Return true only if the request cannot succeed without a token, which a hostile web page does
+     * not know.  The port for health probes needs no token.  Neither does a request with a client
+     * certificate, and a browser sends its certificate for any page. */
     return !call->is_probe && !call_may_omit_credential(call) &&
            http_request_certificate(call->http) == NULL;
 }

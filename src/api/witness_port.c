@@ -39,7 +39,8 @@ static bool needs_no_data(const struct route *route)
 }
 
 /* A witness has no data, so it answers ERR_WITNESS and lists the URLs of the members that the
- * client can ask instead.  A client whose credential is not verified gets only the leader's URL,
+ * client can ask instead.  The client gets the full list if authentication is off
+ * (CREDENTIAL_UNCHECKED), or if it has a root token.  Any other client gets only the leader's URL,
  * which the headers of every response reveal anyway. */
 static void name_nodes(struct call *call)
 {

@@ -114,8 +114,9 @@ bool auth_token_valid(const struct auth_token *token)
     static const unsigned char none[AUTH_DIGEST_SIZE];
     if (token->id == 0 || !auth_name_storable(token->name) || token->n_roles > TOKEN_ROLES_MAX)
         return false;
-    /* An identity that uses a certificate has no secret and no password.  Any other identity must
-     * have a secret. */
+    /* A token for a client certificate has neither a secret nor a password.  Every other token has
+     * a secret.  That includes a token with a password, whose secret is derived from the
+     * password. */
     bool has_secret = memcmp(token->digest, none, sizeof none) != 0;
     bool has_password = token->generation != 0;
     bool is_consistent = token->certificate ? !has_secret && !has_password : has_secret;

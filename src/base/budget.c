@@ -10,13 +10,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* Anonymous clients are guaranteed 1/8 of the limit.  Clients that hold little may together exceed
- * the limit by 1/3 of it.  This extra allowance is called the overdraft. */
+/* Anonymous clients are guaranteed 1/8 of the limit.  Once the limit is reached, clients that hold
+ * little can still be served from the *overdraft*, an extra allowance of 1/3 of the limit. */
 enum { ANONYMOUS_PART = 8, OVERDRAFT_PART = 3 };
 
-/* The overdraft is an extra allowance beyond the limit.  A client may use it only if enough of it
- * stays free for smaller clients: at least 1/4 of the amount that the requesting client already
- * holds. */
+/* A client that uses the overdraft must leave some of it free for smaller clients: 1/4 of what the
+ * client already holds.  For example, a client that holds 8 MiB must leave 2 MiB of the overdraft
+ * unused. */
 enum { LEFT_FOR_OTHERS_PART = 4 };
 
 struct budget_holder {
@@ -81,13 +81,13 @@ static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held
     if (held + amount > most / 2)
         return false;
     pool->contested = true;
-    /* The client that holds the most may exceed the limit all by itself, because budget_add accepts
-     * any amount.  Leave that client's excess out of `used`.  Otherwise it would use up the
-     * allowance above the limit, which is meant for smaller clients. */
+    /* Small clients may use a margin above `limit`.  But the largest holder may be above `limit`
+     * all by itself, because budget_add accepts any amount.  Its excess must not use up the margin,
+     * so leave that excess out of `used`. */
     uint64_t used = pool->used - (most > limit ? most - limit : 0);
-    /* The pool may exceed `limit` by a margin of limit / OVERDRAFT_PART.  A client must leave part
-     * of that margin unused, in proportion to what the client already holds.  So there is always
-     * room for clients that hold less. */
+    /* The pool may exceed `limit` by a margin of limit / OVERDRAFT_PART.  One client must not use
+     * up that margin and lock out smaller clients.  So the more a client already holds, the more of
+     * the margin it must leave free. */
     uint64_t left_for_others = held / LEFT_FOR_OTHERS_PART;
     return used + amount + left_for_others <= limit + limit / OVERDRAFT_PART;
 }

@@ -60,8 +60,8 @@ static bool find_own_group(const char *proc, const char *label, char out[LINE_SI
 
 /* Returns the smallest limit of the cgroup `group` and of those ancestors that are visible under
  * the mount point `mount`.  `root` is the cgroup that appears at `mount` itself.  In a container,
- * that is usually not the top of the hierarchy.  So the group's directory is `mount`, followed by
- * the part of `group` after `root`. */
+ * for example, `root` may be "/docker/x".  The group "/docker/x/y" is then the directory "y" under
+ * `mount`. */
 static uint64_t limit_in_mount(const char *mount, const char *root, const char *group,
                                limit_fn *limit_in)
 {

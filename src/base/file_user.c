@@ -12,9 +12,10 @@
 
 /* The user that was passed to file_user_set, or 0 if that function has not been called. */
 static uid_t file_user;
-/* True if `file_user` has no permission to reach the path that was given to file_user_set.  The
- * threads then keep root's capability to read files and search directories, which setfsuid would
- * otherwise drop. */
+/* True if `file_user` may not search some parent directory of the path given to file_user_set, for
+ * example because the path lies below /root.  A thread that switches to `file_user` would then be
+ * unable to reach the path.  So switch_to gives the thread back root's capability to read files and
+ * search directories (CAP_DAC_READ_SEARCH). */
 static bool keeps_search;
 static _Thread_local unsigned suspensions;
 

@@ -105,9 +105,9 @@ static struct {
     struct job_queue lines;
     pthread_t thread;
     atomic_bool running;
-    /* A thread that logs may wait for its line to be written, but the total wait in each second is
-     * limited (wait_briefly).  `second_us` is when the current second began, and `waited_us` is the
-     * total wait since then. */
+    /* A thread that logs may wait for its line to be written (wait_briefly).  All threads together
+     * may wait at most WAIT_US per second.  `second_us` is the start of the current second, and
+     * `waited_us` is how long they have waited since then. */
     _Atomic uint64_t second_us, waited_us;
     _Atomic uint64_t dropped;
 } queue;

@@ -15,12 +15,13 @@
  * that call log_recurring. */
 enum { SENTENCES_MAX = 64 };
 
-/* One slot for each sentence that log_recurring has logged.  Slots are never freed.  They use
- * atomics instead of a mutex, because a signal handler may log. */
+/* One slot for each distinct message (`sentence`) that log_recurring has logged.  Slots are never
+ * freed.  A signal handler may log, and could deadlock on a mutex, so the slots use atomics
+ * instead. */
 static struct {
     const char *_Atomic sentence;
-    /* When the sentence was last logged.  It is reset to 0 when log_ended_recurrences reports that
-     * the problem is over. */
+    /* The time at which the sentence was last logged.  log_ended_recurrences resets it to 0 after
+     * reporting that the problem is over. */
     _Atomic uint64_t logged_ms;
 } slots[SENTENCES_MAX];
 

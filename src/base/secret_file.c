@@ -175,8 +175,8 @@ bool file_is_replaceable(const char *path, char *why)
 {
     struct stat found;
     if (lstat(path, &found) != 0 || S_ISREG(found.st_mode))
-        /* If lstat failed for a reason other than a missing file, the caller's write will fail too,
-         * and report that reason. */
+        /* The path is a regular file, or is missing, or lstat has failed for another reason.  In
+         * the last case, the caller's write will fail too, and report that reason. */
         return true;
     return reject(why, "%.500s is %s, not a regular file, and was not replaced; %s", path,
                   file_kind(found.st_mode),

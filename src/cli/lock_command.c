@@ -443,11 +443,12 @@ static void on_alarm(int number)
     (void)number;
 }
 
-/* Reports that the lock is lost, and exits.
+/* Reports that the lock is lost, and exits.  If a child command is still running, first waits for
+ * it to end.
  *
- * If `holdfast lock` runs without a child command, its exit is the only sign to the user that the
- * lock is gone, so nothing may delay the exit.  A timer interrupts the error message if standard
- * error blocks.  The lease is not revoked, but left to expire. */
+ * Without a child command, this exit is the user's only sign that the lock is gone, so the exit
+ * must be prompt.  A timer interrupts the error message if standard error blocks.  The lease is
+ * left to expire, instead of being revoked. */
 static _Noreturn void exit_lost(const struct lock *lock)
 {
     const struct timeval tick = { .tv_usec = POLL_MS * 1000 };

@@ -209,7 +209,8 @@ int client_show_document(struct session *session, const char *path, void (*print
  * {"kvs":[A,B],"more":true}, that is A,B. */
 static struct holdfast_bytes items_of(struct holdfast_bytes json)
 {
-    /* The nesting depth inside the array.  The enclosing JSON object is at depth 1. */
+    /* The value of `depth` between the array's brackets: 1 for the outer object, plus 1 for the
+     * array. */
     enum { ARRAY_DEPTH = 2 };
     const char *p = json.data, *end = p + json.size, *begin = NULL;
     bool quoted = false;

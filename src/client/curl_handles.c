@@ -1,7 +1,8 @@
 /* curl_handles.c - creates and frees the libcurl handles of a connection.
  *
- * Meanwhile a fork() in another thread is made to wait.  libcurl may be holding locks of the TLS
- * library, and in a child process those would stay locked forever. */
+ * libcurl may hold locks of the TLS library while it creates or frees a handle.  If another thread
+ * forked at that moment, the locks would stay locked forever in the child.  So these functions make
+ * fork() wait. */
 #include "curl_handles.h"
 
 #include "fork.h"

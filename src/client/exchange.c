@@ -82,8 +82,9 @@ static bool is_for_sink(const struct sending *sending)
 /* Passes a piece of the response body to the application's callbacks.  Returns `size`, or 0 to make
  * libcurl abort the transfer.
  *
- * A callback may call fork(), so the library's block on forking (fork.h) is lifted while the
- * callbacks run.  If a callback returns in the child process, the child aborts the transfer. */
+ * The library normally makes fork() wait while a thread is inside libcurl (fork.h).  But a callback
+ * may itself call fork(), so forking is allowed while the callbacks run.  The child process may
+ * then return from the callback to this function, where it aborts its copy of the transfer. */
 static size_t write_to_sink(struct sending *sending, const char *data, size_t size)
 {
     const struct holdfast_sink *sink = sending->sink;
@@ -293,10 +294,12 @@ static CURLcode transfer(struct sending *sending)
     return fork_perform(sending->connection->multi, sending->curl, sending->cancel);
 }
 
-/* Runs the transfer, but resolves the node's host name without libcurl (resolve.c says why).  The
- * first attempt can only reuse an open connection, because on_lookup aborts the attempt if libcurl
- * needs an address.  In that case we resolve the name, and try again with the resulting
- * addresses. */
+/* Runs the transfer, but does not let libcurl look up the node's host name (resolve.c says why).
+ *
+ * No lookup is needed if libcurl can reuse an open connection, so first try the transfer without an
+ * address.  If libcurl starts a lookup, our callback on_lookup aborts the transfer and sets
+ * `needs_lookup`.  We then look up the name ourselves, give libcurl the addresses, and try
+ * again. */
 static CURLcode perform(const char *node, struct sending *sending)
 {
     struct exchange *out = sending->exchange;
@@ -372,9 +375,9 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
             curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms + request->wait_ms);
         } else {
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-            /* A download or a watch has no total timeout, and fails only after a long silence.
-             * Allow a silence at least as long as the call's timeout, because a node may be serving
-             * other backups first. */
+            /* A download or a watch has no total timeout, and fails only after a long silence.  A
+             * node may send nothing for a while because it is serving other backups first.  So
+             * allow a silence at least as long as the call's timeout. */
             long wait_s = timeout_ms / 1000;
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME,
                              wait_s > SILENCE_MAX_S ? wait_s : SILENCE_MAX_S);

@@ -34,8 +34,9 @@ static pthread_rwlock_t in_curl = PTHREAD_RWLOCK_INITIALIZER;
 /* Counts the forks that led to this process.  It needs no lock, because only a new child changes
  * it, while that child has just one thread. */
 static unsigned generation;
-/* The parent's idle connections, which a child must not free.  This list keeps them reachable, so
- * that leak checkers do not report them. */
+/* In the child of a fork, the idle connections inherited from the parent.  Freeing them would make
+ * libcurl end the parent's TLS sessions.  This list keeps them reachable, so that leak checkers do
+ * not report them. */
 static struct connection *abandoned;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* Protects `handles` and `sockets`. */
@@ -67,9 +68,11 @@ static void in_parent(void)
     pthread_rwlock_unlock(&in_curl);
 }
 
-/* Replaces the socket `fd` by an unconnected socket.  This runs in the child after a fork.  The
- * child has only one thread, so no exec can happen between creating the new socket and setting
- * FD_CLOEXEC on it. */
+/* In the child of a fork, replaces the inherited socket `fd` by an unconnected socket.  That lets
+ * go of the parent's connection, but keeps the number `fd` from being reused for an unrelated file.
+ *
+ * It is safe to set FD_CLOEXEC in a separate step, because the child has no other thread that could
+ * call exec in between. */
 static void disconnect(int fd)
 {
     close(fd); /* Close first, in case the process has no free descriptor for the new socket. */

@@ -17,13 +17,13 @@ enum {
 };
 
 struct holdfast {
-    /* Protects the members from `nodes` to `n_done`.  It is never held during a request. */
+    /* Protects the fields from `nodes` to `n_done`.  It is never held during a request. */
     pthread_mutex_t lock;
     struct nodes nodes;
     struct connection *idle;
     uint32_t n_idle;
-    /* When the list of members is next refreshed.  It is 0 until the first call has succeeded, and
-     * no refresh happens before that. */
+    /* The time at which the list of members is next refreshed.  It is 0, which means no refresh,
+     * until a request on this handle has succeeded. */
     uint64_t learn_at_ms;
     /* The token for the Authorization header, or "" if there is none. */
     char token[TOKEN_MAX + 1];

@@ -18,9 +18,10 @@
 
 enum {
     /* When the library generates an idempotency key, it asks the cluster to keep the key for the
-     * call's timeout plus this margin.  If the write's outcome becomes unknown, it asks for
-     * WINDOW_FULL_S instead.  The margin is small because a short-lived client process exits before
-     * it can tell the cluster to forget its keys. */
+     * call's timeout plus this margin.  A client process often exits before it can tell the cluster
+     * to forget a key.  Such keys take up space until they expire, so the margin is only a few
+     * minutes.  If the write's outcome becomes unknown, the library asks for WINDOW_FULL_S
+     * instead. */
     WINDOW_SLACK_S = 5 * 60,
     /* The retention time that the client requests when an idempotency key should be kept as long as
      * possible.  The node caps it at its --idempotency-window. */
@@ -109,9 +110,10 @@ enum write_key_next idempotency_next_step(struct write_key *key, const struct ho
     return KEY_SEND_WITHOUT;
 }
 
-/* Returns true if `r` settles the outcome of the write, even if the response to an earlier attempt
- * was lost.  That is so for the kinds of result that the cluster stores under the write's
- * idempotency key, because all attempts then share that one result. */
+/* Returns true if `r` tells the outcome of the whole write, and not only of its last attempt.  The
+ * cluster stores the results listed below under the write's idempotency key, and repeats the stored
+ * result for each retry.  So an earlier attempt whose response was lost cannot have ended
+ * differently. */
 static bool is_final(const struct holdfast_result *r)
 {
     return r->outcome == HOLDFAST_APPLIED || r->error == HOLDFAST_NOT_FOUND ||

@@ -40,8 +40,10 @@ enum write_key_next { KEY_UNDECIDED, KEY_SEND_AGAIN, KEY_SEND_WITHOUT };
  * in `r`. */
 enum write_key_next idempotency_next_step(struct write_key *key, const struct holdfast_result *r);
 /* Call this after the last attempt of a write.  Sets `r->outcome` to HOLDFAST_UNKNOWN if an earlier
- * attempt may have been applied, and the last response does not say whether it was.  If the
- * idempotency key is no longer needed, a later write will tell the cluster to forget the key. */
+ * attempt may have been applied, and the last response does not say whether it was.
+ *
+ * If the idempotency key is no longer needed, adds it to `db->done`.  A later write carries that
+ * list to the cluster, which can then forget the keys. */
 void idempotency_end(struct holdfast *db, struct write_key *key, struct holdfast_result *r);
 
 #endif

@@ -11,7 +11,7 @@
 
 enum {
     DEFAULT_PORT = 8001,
-    /* After a node has failed or was not ready, it is tried last for this long. */
+    /* After a node has failed or was not ready, the client prefers other nodes for this long. */
     AVOID_MS = 10 * 1000,
 };
 
@@ -318,8 +318,8 @@ bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leade
         memcpy(out, nodes->leader, HOLDFAST_URL_MAX);
         return true;
     }
-    /* Prefer nodes that have not failed recently, and among those the one that answered last.
-     * Otherwise take the nodes in the order of their slots. */
+    /* Prefer nodes that have not failed recently, and among those the one that answered last.  In a
+     * tie, the node in the lowest slot wins. */
     const struct known_node *best = NULL;
     int best_rank = 0;
     for (uint32_t i = 0; i < HOLDFAST_NODES_MAX; i++) {

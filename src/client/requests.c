@@ -331,8 +331,9 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
     struct buffer body = { 0 };
     if (revert != NULL)
         memcpy(&r, revert, revert->size < sizeof(r) ? revert->size : sizeof(r));
-    /* A key or prefix with a non-NULL pointer counts as given, even if it is empty.  So an
-     * accidentally empty key or prefix is refused below, and does not select all keys. */
+    /* The server takes an empty prefix to mean all keys, so a prefix that is empty by accident must
+     * not be sent.  Treat any non-NULL key or prefix as given, even an empty one.  The checks below
+     * then refuse it. */
     bool is_key = r.key.data != NULL || r.key.size > 0;
     bool is_prefix = r.prefix.data != NULL || r.prefix.size > 0;
     bool has_one_selection = r.all ? !is_key && !is_prefix : is_key != is_prefix;
@@ -376,9 +377,9 @@ static bool json_op_reads(const cJSON *op)
     return type != NULL && (strcmp(type, "get") == 0 || strcmp(type, "list") == 0);
 }
 
-/* Returns true if the operation is a delete_prefix or a pop, and its prefix is empty and so matches
- * every key.  It also returns true if the prefix begins with a NUL, because cJSON ends a string
- * there. */
+/* Returns true if the operation is a delete_prefix or a pop with an empty prefix, which matches
+ * every key.  A prefix that begins with a NUL also gives true: cJSON returns C strings, so that
+ * prefix looks empty. */
 static bool json_op_may_delete_any_key(const cJSON *op)
 {
     const char *type = tree_text(op, "type"), *prefix = tree_text(op, "prefix");
@@ -649,8 +650,8 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
 {
     struct holdfast_call c = request_read_call(call);
     struct buffer target = { 0 };
-    /* For paths under /cluster/, prefer a node that has a leader.  A node without one knows little
-     * about the other members. */
+    /* For paths under /cluster/, `any_node` is false, so nodes that have a leader are tried first.
+     * A node without a leader knows little about the other members. */
     struct request request = { .method = "GET",
                                .is_document = is_document,
                                .any_node = strncmp(path, "/cluster/", 9) != 0 };

@@ -44,13 +44,14 @@ enum {
     WRITE_AGAIN_MIN_MS = 50,
     LEARN_MS = 500, /* The longest time that a call spends on refreshing the list of members. */
     LEARN_EVERY_MS = 30 * 1000,
-    /* Each failed pass over the nodes doubles the pause before the next pass, and the timeout of a
-     * readiness check.  They are doubled at most this many times. */
+    /* Each time that a call has tried all nodes without success, it doubles its pause before trying
+     * again, and also its timeout for asking a node whether it is ready.  This is the most
+     * doublings in one call. */
     DOUBLINGS_MAX = 5,
-    /* One attempt to ask a node normally gets only half of the call's remaining time, and
-     * connecting gets only a quarter.  These two constants are the minimums for those shares.  A
-     * share that does not exceed its minimum is not enforced, because even a healthy node might
-     * need that long. */
+    /* So that one dead node cannot use up a call's time, an attempt normally gets only half of the
+     * remaining time, and connecting gets only a quarter.  If the half or the quarter is no longer
+     * than its constant here, even a healthy node might not make it.  That step then gets all the
+     * remaining time. */
     ATTEMPT_SHARE_MIN_MS = 300,
     CONNECT_SHARE_MIN_MS = 200,
     /* A call does not refresh the list of members unless it has more than this time left. */
@@ -74,8 +75,8 @@ struct call {
      * report that they are not ready. */
     uint64_t last_resort_ms;
     struct write_key key;
-    /* True if a node refused the idempotency key.  The write is then sent again without a key, even
-     * if the call is limited to one node. */
+    /* True if a node has refused the idempotency key, so that the write is repeated without it.  A
+     * call with `only` set normally gets a single attempt, and this flag allows it a second one. */
     bool dropped_key;
     struct round round;
     unsigned rounds; /* How many passes over all nodes have failed so far. */
@@ -92,10 +93,12 @@ struct call {
 enum verdict { CALL_DONE, CALL_TRY_NEXT };
 
 /* Extends the call's deadline by the time that a DNS lookup took, so that one dead name server
- * cannot use up the whole default timeout.  This is done only during the first pass over the nodes.
+ * cannot use up the whole default timeout.  Only lookups during the first pass over the nodes
+ * count.
  *
- * The deadline also stays fixed once an attempt of a write may have been applied.  A retry must
- * then arrive before the cluster forgets the write's idempotency key. */
+ * The deadline is not extended if the call is a write that may already have been applied.  A late
+ * retry could arrive after the cluster has forgotten the write's idempotency key, and the write
+ * would be applied twice. */
 static void exclude_lookup(struct call *call, uint64_t lookup_ms)
 {
     if (call->rounds > 0 || call->key.outcome_unknown)
@@ -212,9 +215,9 @@ static enum verdict handle_error_response(struct call *call, const char *node, c
     if (!response_read_error(call->result, json, &retryable)) {
         if (!call->request->is_document)
             return handle_invalid_response(call, node, exchange->status);
-        /* The body is not in Holdfast's error format.  That is fine here, because the caller asked
-         * for the raw response (`is_document`).  For example, /health sends its 503 with a body in
-         * another format. */
+        /* The caller asked for the raw response, so the body need not be in Holdfast's error
+         * format.  For example, the 503 of /health is not.  Report a generic error with the HTTP
+         * status. */
         result_error(call->result, HOLDFAST_SERVER_ERROR, "%s answered %d", node, exchange->status);
     }
     if (call->request->is_document && strcmp(r->code, "witness") != 0)
@@ -284,9 +287,9 @@ static bool has_single_node(struct call *call)
 static bool accepts_unready_node(const struct call *call, uint64_t now)
 {
     const struct request *request = call->request;
-    /* A node without a leader answers a request at once if the request takes no ?timeout=
-     * parameter.  So trying an unready node costs little for those requests, and we do it once the
-     * first round over all nodes has failed. */
+    /* A node without a leader may hold a request until its ?timeout= expires.  A request that does
+     * not accept this parameter is answered at once, so trying an unready node costs little.  Do
+     * that as soon as one pass over all nodes has failed. */
     return request->any_node || now >= call->last_resort_ms ||
            (!request->takes_timeout && call->rounds > 0);
 }
@@ -370,9 +373,9 @@ static enum verdict try_node(struct call *call, const char *node, uint64_t now)
         now < call->wait_until_ms ? (uint32_t)max_u64(call->wait_until_ms - now, WAIT_MIN_MS) : 0;
     bool waits_for_lock = strncmp(request.target, "/locks/", strlen("/locks/")) == 0;
     bool can_move_on = !request.is_write || (request.key != NULL && !waits_for_lock);
-    /* One unresponsive node must not use up the whole timeout.  So if there are other nodes, a
-     * request that can be retried gets half of the remaining time, and connecting gets a
-     * quarter. */
+    /* If there are other nodes to try, one unresponsive node must not use up the whole timeout.  So
+     * connecting gets only a quarter of the remaining time.  If the request can be repeated on
+     * another node (`can_move_on`), the whole attempt gets only half. */
     if (!alone && can_move_on && remaining / 2 > ATTEMPT_SHARE_MIN_MS)
         timeout = remaining / 2;
     uint32_t connect_ms = remaining;
@@ -648,8 +651,9 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK && !is_inherited(&call) &&
         request_is_cancelled(request))
         withdraw(&call);
-    /* In the child of a fork, the connection and the idempotency key belong to the parent, so do
-     * not give them back to the handle. */
+    /* One of the application's callbacks has forked during this call, and this process is the
+     * child.  The connection and the idempotency key belong to the parent, so do not give them back
+     * to the handle. */
     if (is_inherited(&call)) {
         result_error(result, HOLDFAST_FORKED, "the call continues in the parent process only");
         result->public.outcome = request->is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;

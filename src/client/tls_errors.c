@@ -181,8 +181,9 @@ static bool explain_refusal(const struct holdfast *db, const char *node, struct 
                      "%s refuses the certificate in %.200s: %s", node, db->cert, reason);
 }
 
-/* Returns true if libcurl's message names a TLS alert by which a node refuses the handshake.  Other
- * alerts do not count, because they can arrive after the node has already applied the request. */
+/* Returns true if libcurl's message names a TLS alert by which a node refuses the handshake.  The
+ * request then counts as never sent.  So the list must not include any alert that could arrive
+ * after the node has applied the request. */
 static bool is_refusal(const char *error)
 {
     static const char *const alerts[] = { "alert certificate", "alert bad certificate",
@@ -210,8 +211,8 @@ bool tls_explain_failure(const struct holdfast *db, const char *node, CURLcode c
                          "compare MinProtocol and MaxProtocol in this machine's openssl.cnf with "
                          "the node's --tls-min-version",
                          "%s accepts no version of TLS that this machine allows", node);
-    /* If the caller configured no CA file, the file that curl could not load must be the system's
-     * default list of certificate authorities. */
+    /* The caller named no CA file, so curl has failed to load the system's default list of
+     * authorities.  The remedy is the same as for an untrusted certificate: pass --cacert. */
     if (code == CURLE_SSL_CACERT_BADFILE && db->cacert == NULL)
         return explain_untrusted(node, out);
     if (code == CURLE_SSL_CERTPROBLEM || code == CURLE_SSL_CACERT_BADFILE) {

@@ -132,10 +132,10 @@ static void add_attempt(struct dial *dial, const struct socket_address *address)
     dial->attempts[dial->n_attempts++] = (struct attempt){ .dial = dial, .remote = *address };
 }
 
-/* Adds a connection attempt for each address that the DNS lookup has found.  The order is rotated
- * so that the address of the previous connection (the hint) comes last.  If the previous connection
- * worked, its address was already tried before the lookup.  If it failed, the other addresses are
- * more promising. */
+/* Adds a connection attempt for each address that the DNS lookup has found.  The list is rotated so
+ * that the address used last time (the hint) comes last.  That suits both cases: an address that
+ * worked last time was already tried before the lookup, and an address that failed is the least
+ * promising. */
 static void add_found(struct dial *dial, const struct query *query)
 {
     unsigned first = 0;

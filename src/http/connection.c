@@ -32,7 +32,8 @@ enum {
     UNSENT_MAX = 32 * 1024,
     HANDSHAKE_LOG_INTERVAL_MS = 10 * 1000,
     /* After accepting this many sockets, the server stops accepting for one iteration of the event
-     * loop.  With TLS, setting up that many connections takes a few milliseconds. */
+     * loop, so that a flood of new connections cannot hold up other work.  Even with TLS, setting
+     * up this many connections takes only a few milliseconds. */
     ACCEPT_BURST_MAX = 64,
     /* The most bytes to read at once from a connection that is not yet trusted (stranger_queue.h).
      * It is enough for a cluster member's first request.  It is also small enough to parse in less
@@ -259,18 +260,20 @@ void connection_admit(struct connection *connection)
     bufferevent_priority_set(connection->bev, server->priority);
 }
 
-/* The connection reads its socket through its own event, `readable`, and not through the
- * bufferevent.  Add `readable` before disabling the bufferevent's reading.  The socket then stays
- * in the epoll set, which saves removing it and adding it again. */
+/* The connection reads its socket through its own event, `readable`.  evhttp may have enabled the
+ * bufferevent's reading, so this function turns that off.
+ *
+ * The order of the two calls saves system calls.  In the opposite order, libevent would remove the
+ * socket from the epoll set, and then add it again. */
 void connection_resume_reading(struct connection *connection)
 {
     event_add(connection->readable, NULL);
     bufferevent_disable(connection->bev, EV_READ);
 }
 
-/* Sets evhttp's callbacks on the connection, but deliberately not its write callback.  With TLS,
- * libevent defers write callbacks.  A callback for the previous response could thus arrive late,
- * and make evhttp end the new request. */
+/* The write callback is left NULL on purpose.  evhttp takes a call of its write callback to mean
+ * "the response is sent", and ends the current request.  With TLS, libevent defers that call, so
+ * the call for one response could arrive during the next request and end that request instead. */
 void connection_let_evhttp_read(struct connection *connection, bool allowed)
 {
     const struct evhttp_callbacks *evhttp = &connection->evhttp;

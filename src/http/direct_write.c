@@ -16,9 +16,9 @@ enum {
 };
 
 /* Writes the output at once, instead of waiting for libevent.  Most output fits into the socket's
- * buffer, so this saves a loop iteration and two changes to the epoll set.  With TLS, the output
- * also becomes one record instead of several.  Errors are ignored, because libevent's next write or
- * our next read reports them. */
+ * buffer, so this saves a loop iteration and two changes to the epoll set.  With TLS, all pieces of
+ * the output go into one SSL_write, which saves TLS records.  Errors are ignored, because
+ * libevent's next write or our next read reports them. */
 void http_write_now(struct bufferevent *bev)
 {
     struct evbuffer *out = bufferevent_get_output(bev);

@@ -3,10 +3,10 @@
  * Only large request bodies and responses count against the limit on bytes.  The memory for small
  * ones is already bounded by the limit on connections.
  *
- * To make room, the server first picks a "victim": the client that holds the most connections or
- * bytes (budget.h).  It then closes that client's connections, in the order given by `enum stage`.
- * Clients that hold nearly as much as the victim can lose connections too.
- * docs/internals/FAIRNESS.md has the rules. */
+ * To make room, the server closes connections of the heaviest clients.  These are the "victim", the
+ * client that holds the most connections or bytes (budget.h), and any client that holds nearly as
+ * much.  `enum stage` says which kinds of connection are closed first.  docs/internals/FAIRNESS.md
+ * has the rules. */
 #include "evict.h"
 
 #include "connection.h"
@@ -37,11 +37,12 @@ enum {
 };
 
 /* Returns the idle time of a stranger, a connection that is not yet trusted (stranger_queue.h).  A
- * stranger counts as idle for its whole age, so that it cannot avoid eviction by sending bytes.
+ * stranger's idle time runs from the accept.  Sending bytes does not reset it, or an attacker could
+ * avoid eviction that way.
  *
- * But a stranger must wait in a queue for each socket read, and for its first STEPS_TO_PROVE reads
- * that wait does not count.  Otherwise, during a flood of connections, a real member's connection
- * could be evicted before we have read from it. */
+ * During a flood, a stranger may wait long in our queue before we read its socket.  A real member
+ * could then be evicted before it can identify itself.  So the idle time stands still while the
+ * stranger is queued for one of its first STEPS_TO_PROVE reads. */
 static uint64_t stranger_idle_ms(const struct connection *c)
 {
     bool awaits_first_steps = c->stranger.is_waiting && c->steps < STEPS_TO_PROVE;
@@ -104,8 +105,8 @@ static bool would_help(const struct connection *c, const struct need *need)
     bool needs_bytes = need->limit == OVERLOAD_BUFFERS;
     if (c == need->except || c->is_dispatching || (needs_bytes && c->buffered == 0))
         return false;
-    /* Authenticated and anonymous clients draw on separate parts of the budget, so closing a
-     * connection of the other kind would not help. */
+    /* Authenticated and anonymous clients have separate pools in the budget.  Closing `c` helps
+     * only if its client is in the same pool as the victim. */
     if ((c->client & CLIENT_IDENTITY) != (victim->client & CLIENT_IDENTITY))
         return false;
     struct budget *budget = needs_bytes ? c->server->byte_budget : &c->server->connection_budget;
@@ -150,8 +151,9 @@ static bool evict_connection(struct connection *c, enum stage stage)
     return true;
 }
 
-/* Closes connections of the kind that `stage` names: at most `need.n` of them or, if that is 0,
- * until the memory in use is back within its budget.  Returns false if no connection qualifies. */
+/* Closes connections of the kind `stage`, such as IDLE ones.  Stops after `need.n` connections.  If
+ * `need.n` is 0, stops once the memory in use is back within its budget.  Returns false if no
+ * connection qualifies. */
 static bool evict(struct http_server *server, struct need need, enum stage stage)
 {
     uint64_t highest = 0;
@@ -178,12 +180,12 @@ static bool evict(struct http_server *server, struct need need, enum stage stage
 }
 
 /* Closes the oldest connections of an IP address that floods the server with unauthenticated
- * connections, without waiting until they are idle.  Returns false if there is no such flood.
+ * connections.  Returns false if there is no flood, or if no authenticated client is connected.
  *
- * The function acts only while authenticated clients are connected, because those clients may hold
- * seven eighths of the connection slots.  If the flooding connections got the usual grace period
- * (`evict_after_ms`), one address could fill the few remaining slots.  New clients would then be
- * stuck in a full listen backlog.
+ * Authenticated clients can leave as little as an eighth of the connection slots to everyone else.
+ * One address can easily fill so few slots, and new clients are then stuck in the listen backlog.
+ * So the flooding connections are closed at once, without the usual grace period
+ * (`evict_after_ms`).
  *
  * The newer half of the address's connections stay open, because they may be about to present a
  * token. */
@@ -215,8 +217,10 @@ void evict_for_connections(struct http_server *server)
     struct need need = { .limit = OVERLOAD_CONNECTIONS,
                          .victim = budget_victim(&server->connection_budget),
                          .n = server->config.connections_max / EVICT_FRACTION + 1 };
-    /* `excess` says how many connections must be closed.  We cannot know how many clients are
-     * waiting in the listen backlog, so set it to infinite. */
+    /* The larger `excess` is, the more clients besides the victim may lose connections
+     * (would_help).  The real excess is unknown, because we cannot see how many clients wait in the
+     * listen backlog.  So assume the worst.  `need.n` still limits how many connections are
+     * closed. */
     need.victim.excess = UINT64_MAX;
     if (evict(server, need, IDLE) || evict_flood(server, need) || evict(server, need, STREAMING))
         return;
@@ -263,10 +267,12 @@ void evict_overdraft(struct http_server *server)
     }
 }
 
-/* Returns true if a period of QUIET_MS has just ended, in which there were only a few requests.
- * That is a good time to return free memory to the system, because a quiet server will not need it
- * again soon.  A period without any request does not count, but one request is enough: even a small
- * request, such as a delete of many keys, can leave much free memory behind. */
+/* Returns true if a period of QUIET_MS has just ended with few requests, but at least one.  That is
+ * a good time to return free memory to the system, because a quiet server will not need it again
+ * soon.
+ *
+ * A completely idle period leaves nothing new to return.  But a single request, such as a delete of
+ * many keys, can leave much free memory behind. */
 static bool was_quiet(struct http_server *server)
 {
     uint64_t requests = server->stats.requests - server->period_requests;
@@ -277,12 +283,12 @@ static bool was_quiet(struct http_server *server)
     return requests > 0 && requests < QUIET_REQUESTS;
 }
 
-/* Returns free heap memory to the system.  Otherwise the C library would keep that memory for
- * reuse, and after a burst of requests it can be as much as `buffered_max`.
+/* Returns free heap memory to the system when a burst of requests has ended, or when traffic is
+ * light.  Otherwise the C library would keep the burst's freed buffers, up to `buffered_max` bytes.
  *
- * A burst counts as over when the estimate `used` has fallen well below its peak.  `used` includes
- * a small buffer for each open connection, so that the closing of thousands of connections also
- * triggers a trim. */
+ * A burst has ended when `used`, an estimate of the memory in use, has fallen well below its peak.
+ * `used` counts a small buffer for each open connection, so closing thousands of connections also
+ * ends a burst. */
 void evict_trim(struct http_server *server)
 {
     size_t used = server->buffered + (size_t)server->stats.connections_open * SMALL_BODY_MAX;

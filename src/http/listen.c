@@ -1,8 +1,7 @@
 /* listen.c - turns a list of host:port addresses into listening sockets.
  *
- * All sockets are bound first, and listen(2) is called only after every bind has succeeded.
- * Resolving a host name may block on DNS, so these functions are called at start-up, never while
- * serving. */
+ * No socket starts to listen unless all the addresses could be bound.  Resolving a host name may
+ * block on DNS, so these functions are called at start-up, never while serving. */
 #include "listen.h"
 
 #include <holdfast/address.h>
@@ -215,8 +214,8 @@ static enum err bind_list(const char *list, struct listeners *out, char *message
     return OK;
 }
 
-/* Starts listening on the bound sockets.  This fails if another process has begun to listen on one
- * of the addresses since our bind(). */
+/* Starts listening on the bound sockets.  An address can still turn out to be in use here: with
+ * SO_REUSEADDR, two processes can bind the same address, and only the second listen() fails. */
 static enum err listen_all(struct listeners *listeners, char *message)
 {
     for (unsigned i = 0; i < listeners->n; i++)
@@ -246,9 +245,9 @@ enum err address_listen(const char *list, struct listeners *out, char *message)
 
 /* Opens more listening sockets on the addresses of `others`, using SO_REUSEPORT.
  *
- * The sockets in `others` were deliberately bound without SO_REUSEPORT, and get that option only
- * now.  This protects against starting a second node on the same address by mistake.  That node
- * also binds its first sockets without the option, so it fails with "address in use". */
+ * The sockets in `others` get that option only now, after they were bound.  If a node bound its
+ * first sockets with SO_REUSEPORT, a second node started on the same address by mistake would
+ * silently share the port.  Without the option, the second node fails with "address in use". */
 enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
 {
     out->n = 0;

@@ -76,15 +76,17 @@ struct connection {
      * (stranger_queue.h). */
     bool is_stranger;
     struct stranger stranger;
-    /* How many times this connection has had its turn in `server->strangers`, which allows one read
-     * of the socket per turn.  The count stops at STEPS_TO_PROVE. */
+    /* How many reads of the socket the queue `server->strangers` has granted to this connection,
+     * counted only up to STEPS_TO_PROVE.  Until the count gets there, waiting in that queue does
+     * not count as idle time. */
     unsigned steps;
     /* The time at which this connection last joined the queue `server->strangers`, where
      * connections that are not yet trusted wait for their turn to be read. */
     uint64_t queued_ms;
-    /* The time from which the connection counts as idle for eviction, while `is_stranger` is set.
-     * It starts as the time of the accept.  It then moves forward by the time that each of the
-     * first STEPS_TO_PROVE reads has waited in server->strangers. */
+    /* While `is_stranger` is set, eviction counts the connection as idle since this time.  It
+     * starts as the time of the accept.  A connection should not be evicted because we made it
+     * wait.  So for its first STEPS_TO_PROVE reads, the time spent in server->strangers is added to
+     * this field. */
     uint64_t stranger_since_ms;
 
     enum phase phase;
@@ -109,9 +111,9 @@ struct connection {
     bool output_closed;
     /* In PHASE_CLOSING, true if the client has shut down its sending side.  It may still read. */
     bool input_closed;
-    /* In PHASE_WRITING, the number of unsent bytes at the previous timer tick.  With TLS, it is the
-     * total number of bytes written instead.  If the number changes between ticks, the client is
-     * still reading. */
+    /* In PHASE_WRITING, each timer tick compares a byte count with this copy from the previous
+     * tick.  A change shows that the client is still reading.  The count is the number of unsent
+     * bytes for plain HTTP, and the total number of bytes written for TLS. */
     uint64_t write_progress;
 
     struct head head; /* What the request line and the headers of the current request say. */
@@ -119,12 +121,13 @@ struct connection {
     uint64_t body_left;
     /* In PHASE_BODY, tracks how far a chunked body has been validated. */
     struct chunk_scanner chunks;
-    /* The body bytes received so far.  If the request line and headers exceed SMALL_BODY_MAX, their
-     * size is counted too. */
+    /* The body bytes received so far, for counting the request against the memory limit.  If the
+     * request line and headers are larger than SMALL_BODY_MAX, they count against that limit too,
+     * so this field then starts at their size instead of 0. */
     uint64_t body_size;
     /* The time at which `body_size` last crossed a multiple of SMALL_BODY_MAX.  While a body
-     * arrives, the connection counts as idle since this time, so a trickle of bytes does not keep
-     * it active. */
+     * arrives, only such a crossing resets the connection's idle time.  So a client cannot appear
+     * active by sending a few bytes now and then. */
     uint64_t body_grew_ms;
     size_t buffered; /* The bytes that this connection contributes to server->buffered. */
     /* The server limits connections and memory per client (budget.h).  This is the client number
@@ -143,8 +146,8 @@ struct connection {
     /* True while the connection carries a streamed response of unknown length, or HTTP/2
      * streams. */
     bool streaming;
-    /* True if the server wants to close this connection to make room for another client (evict.c),
-     * and the handler has therefore agreed to answer the connection's pending request early. */
+    /* True if the handler has agreed to answer the pending request early.  evict.c asks for that
+     * when it needs to close this connection to make room for another client. */
     bool cancelled;
 };
 
@@ -201,14 +204,15 @@ struct http_server {
     /* The bytes that all connections hold in large request bodies and large unsent responses. */
     size_t buffered;
     struct budget connection_budget, own_byte_budget, *byte_budget;
-    /* The time at which the server paused accepting connections, or at which eviction last told
-     * busy connections to close, whichever is later. */
+    /* The start of the current pause in accepting connections.  If the pause lasts too long,
+     * evict.c tells busy connections to close, and sets this field to the current time. */
     uint64_t paused_ms;
     /* The peak of the estimated memory that all connections use.  evict_trim resets it whenever it
      * returns free memory to the operating system. */
     size_t buffered_peak;
-    /* evict_trim counts requests in periods of ten seconds.  These fields hold the time and
-     * stats.requests at the start of the current period. */
+    /* evict_trim counts the requests in each period of ten seconds, to notice when the server is
+     * quiet.  `period_ms` is when the current period began, and `period_requests` is the value that
+     * stats.requests had then. */
     uint64_t period_ms, period_requests;
     struct http_stats stats;
 };
@@ -218,12 +222,13 @@ struct http_request {
     bool notices_hang_up;       /* Set by http_request_notice_hang_up. */
     bool secure;                /* True if the request arrived through TLS. */
     struct http_server *server; /* Use `server` only while `connection` is not NULL. */
-    /* Becomes NULL when the connection ends before the request is freed. */
+    /* The request can outlive its connection.  This field is NULL once the connection has ended. */
     struct connection *connection;
-    /* evhttp's request, or NULL for HTTP/2.  evhttp owns it, unless the connection ends before the
-     * reply; then reply_drop frees it. */
+    /* evhttp's request object, or NULL for HTTP/2.  Normally evhttp frees the object.  If the
+     * connection ends before the reply is sent, reply_drop frees it instead. */
     struct evhttp_request *ev;
-    /* The HTTP/2 stream, or NULL for HTTP/1.  Only HTTP/2 requests use the field `body`. */
+    /* `stream` is the request's HTTP/2 stream, and `body` is its body.  For HTTP/1, `stream` is
+     * NULL and `body` is unused. */
     struct h2_stream *stream;
     struct slice body;
     /* For HTTP/2, the headers, borrowed from `stream`.  For HTTP/1 the headers are in `ev`, and

@@ -15,9 +15,9 @@
 #include <sys/param.h>
 
 enum {
-    /* In each iteration of the event loop, the time spent on the queued connections is at most the
-     * time spent on other work, divided by this number.  So on a busy loop, the queued connections
-     * get a third of the time.  On an idle loop, one queued connection is read per iteration. */
+    /* In each iteration of the event loop, the queued connections get at most half as much time as
+     * the loop has spent on other work.  On a busy loop, that is a third of the total time.  On an
+     * idle loop, one queued connection is still read per iteration. */
     OTHER_WORK_DIVISOR = 2,
     TURN_MAX_US = 5000,
 };

@@ -20,9 +20,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The queue consists of this many waiting lines, which are served round-robin.  A hash of the
- * source address selects a connection's line.  So a flood from one address delays a connection from
- * another address by only one socket read, unless both addresses hash to the same line. */
+/* The queue consists of STRANGER_LINES waiting lines, which take turns.  A hash of a connection's
+ * source address selects its line.  So a flood from one address fills only one line, and delays a
+ * connection in another line by only one socket read. */
 enum { STRANGER_LINE_BITS = 6, STRANGER_LINES = 1 << STRANGER_LINE_BITS };
 
 struct stranger {

@@ -72,9 +72,9 @@ static bool is_check_due(const struct connection *connection, unsigned period)
  * after several unanswered probes or retransmissions, together with a long silence.  A live client
  * that is merely not reading still answers each window probe.
  *
- * The kernel's own mechanisms do not fit.  It sends no TCP keepalives while data is in flight or
- * waits for the client's receive window, and instead retries for many minutes.  TCP_USER_TIMEOUT
- * would also disconnect a live client that is not reading. */
+ * We cannot leave this to TCP keepalive.  The kernel sends no keepalives while it has data to
+ * deliver, and instead retries for many minutes.  Nor can we use TCP_USER_TIMEOUT, which would also
+ * disconnect a live client that is not reading. */
 static bool has_vanished(const struct connection *connection)
 {
     struct tcp_info info = { 0 };
@@ -109,9 +109,10 @@ static void check_output(struct connection *connection)
 static void check_pending_request(struct connection *connection, uint64_t passed_ms)
 {
     struct http_server *server = connection->server;
-    /* Our input filter has seen a complete request on this connection.  If `request` is still NULL,
-     * evhttp disagrees and is waiting for more bytes, so the connection needs a timeout.  Once a
-     * request has reached the handler, the handler's own deadline applies instead. */
+    /* Our own parser has found the request complete, and has passed it on to evhttp.  `request` is
+     * set when evhttp has parsed it too, and has called the handler.  If `request` is still NULL,
+     * evhttp is waiting for more bytes that may never come, so apply a timeout.  Once the handler
+     * has the request, the handler's own deadline applies instead. */
     if (connection->request == NULL) {
         if (passed_ms > server->config.headers_timeout_ms)
             abort_timed_out(connection);

@@ -7,8 +7,9 @@
  * If a frame is damaged, the rest of the body is dropped.  That is safe because Raft tolerates lost
  * messages.
  *
- * If a peer runs a newer release and sends a frame of an unknown type, only that frame is skipped.
- * The peer may have queued it before this node was downgraded. */
+ * A frame of an unknown type does not count as damaged if the sender runs a newer release.  Only
+ * that frame is then skipped.  Such a frame can arrive if this node ran the newer release too when
+ * the sender queued the frame, and has been downgraded since. */
 
 #include "inbox.h"
 
@@ -291,9 +292,9 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     struct node *node = arg;
     struct peer *peer = peers_find(node, id);
     reads_peer_lost(node, id);
-    /* There are two connections to each peer: one for control messages, and one for bulk data.
-     * Only a failure of the control connection shows that the peer is gone, because the bulk
-     * connection also reports a failure when its queue overflows. */
+    /* Each peer has a control connection and a bulk connection.  The bulk connection also gets here
+     * when its queue merely overflows.  So the health probes are told that the peer is lost only if
+     * the control connection has failed. */
     if (lane == LANE_CONTROL)
         probes_peer_lost(node, id);
     if (lane != LANE_BULK || peer == NULL)

@@ -30,9 +30,9 @@ struct mode_flags {
     /* The node needs a snapshot to catch up, and has no disk space for that snapshot.  Set by
      * snapshot/snapshot_fetch.c. */
     bool snapshot_too_large;
-    /* True if this node's disk is too full to apply entries, and the other voters cannot form a
-     * majority without this node.  The node then keeps accepting entries into its log.  Set by
-     * snapshot/snapshot_fetch.c. */
+    /* A node whose disk is too full to apply entries normally refuses new log entries as well.
+     * This flag is true if the node must accept them anyway, because the other voters have no
+     * majority without it.  Set by snapshot/snapshot_fetch.c. */
     bool logs_only;
 
     /* A write to the log has taken so long that the disk counts as failed.  Set by
@@ -56,9 +56,10 @@ struct mode_flags {
      * serves no clients, and sends its peers only status reports.  It also stays out of elections
      * (`abstains`).  Set by membership/split_guard.c. */
     bool fenced;
-    /* True if this node has founded a single-node cluster, but another cluster lists this node as a
-     * member and has recorded a different data directory id for it.  The node serves no clients
-     * while that lasts.  Set by membership/refusals.c. */
+    /* True if this node has founded a single-node cluster, but another cluster lists this node as
+     * its member.  For example, the node has lost its disk, restarted with its old flags, and so
+     * founded a second cluster.  The node serves no clients while this flag is set.  Set by
+     * membership/refusals.c. */
     bool disputed;
 };
 

@@ -24,12 +24,13 @@
 
 /* ---- modes that follow from the state machine or from several flags */
 
-/* Returns true if the node has yet to apply the entries that were committed before it started.  A
- * crash loses applied changes that were not flushed, so the state may be older than what clients
- * have already read from this node.
+/* Returns true if the node has not caught up since its process started.  A crash loses the applied
+ * changes that were not flushed, so the state may be older than what clients have already read from
+ * this node.
  *
- * The node must apply entries up to `catch_up_index`.  That field is UINT64_MAX until the node's
- * first read index request is answered. */
+ * After starting, the node asks the leader for a read index, and stores the answer in
+ * `catch_up_index`, which is UINT64_MAX until then.  The node has caught up once it has applied
+ * that index. */
 static inline bool node_is_catching_up(const struct node *node)
 {
     return statemachine_applied(node->sm) < node->catch_up_index && !node_is_witness(node);
@@ -148,8 +149,8 @@ static inline bool modes_can_vote(const struct node *node)
  * but health/leadership.c checks that separately. */
 static inline bool modes_is_fit_to_lead(const struct node *node)
 {
-    /* A node whose data has diverged from the majority's is unfit, because as leader it would
-     * expire the wrong leases. */
+    /* The leader decides from its own data which leases have expired.  If this node's data differs
+     * from the majority's, it might end a lease that is still valid. */
     if (statemachine_divergence(node->sm) == DIVERGENCE_CONFIRMED)
         return false;
     /* A node whose disk has stalled is unfit to lead, with two exceptions.  The current leader can

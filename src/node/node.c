@@ -303,9 +303,10 @@ static enum err client_refusal(const struct node *node, const struct op *op)
 static void authorize(struct node *node, struct op *op, bool catching_up)
 {
     enum access access = access_submit(node, op);
-    /* After a restart, a watch must not begin before the node has caught up.  ACCESS_RECHECK is
-     * reused here because it makes a request wait until the node has caught up.  That wait has a
-     * short timeout, instead of the watch's long timeout. */
+    /* After a restart, the node's state may be older than what the client has already seen, so a
+     * watch must wait until the node has caught up.  ACCESS_RECHECK provides exactly that wait,
+     * although no permission is in doubt here.  The wait has its own short timeout, so the client
+     * is not kept waiting for the watch's long one. */
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK;
@@ -323,12 +324,15 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
         status_complete(node, op);
 }
 
-/* Chooses the consistency level at which a read is served.  A serializable read uses the local
- * state (CONSISTENCY_STALE), and so does an "available" read if there is no leader.
+/* Chooses the consistency level at which a read is served.  Two kinds of read normally use the
+ * local state (CONSISTENCY_STALE): a serializable read, and an "available" read while there is no
+ * leader.
  *
- * The read is made linearizable instead if the local state may be older than what clients have
- * already seen.  That is the case while the node is catching up, and after a restore or recovery
- * until the node has applied the jump to a higher revision. */
+ * Those reads become linearizable while the node is catching up after a restart, because its state
+ * may be older than what clients have already seen.
+ *
+ * A restored or recovered cluster begins by raising its revision above those of the old cluster.
+ * Until the node has applied that jump, every read is linearizable. */
 static enum consistency choose_consistency(const struct node *node, enum consistency requested,
                                            bool catching_up)
 {
@@ -439,7 +443,8 @@ static uint64_t clock_deadline(const struct node *node)
     if (expiry_ms == 0 || node->role != RAFT_LEADER || !modes_can_begin_own_work(node))
         return UINT64_MAX;
     uint64_t stamp_ms = core_timestamp(node);
-    /* Check again within a minute, because the wall clock may be changed meanwhile. */
+    /* The next token expires at a wall-clock time, and the wall clock may jump forward while we
+     * wait.  So wait at most CLOCK_CHECK_MS before looking at the clock again. */
     if (stamp_ms < expiry_ms)
         return node_now(node) + min_u64(expiry_ms - stamp_ms, CLOCK_CHECK_MS);
     return node->timers->clock_ms;
@@ -518,9 +523,9 @@ static void tick(struct node *node)
     /* Update the time up to which this node's data is known to be current.  A follower does so on
      * each heartbeat, but a leader receives no heartbeats and needs this periodic call. */
     reads_update_freshness(node);
-    /* Each node announces its addresses to the cluster in a log entry.  After a restart, the node
-     * may apply an old entry with its former addresses.  It must then announce its current
-     * addresses again. */
+    /* Each node announces its addresses to the cluster in a log entry.  After a restart, this node
+     * may replay an old announcement, which puts its former addresses back into the state.  If the
+     * state no longer has the current addresses, schedule a new announcement. */
     if (node->timers->announce_ms == UINT64_MAX && !is_announced(node))
         node->timers->announce_ms = node->now_ms;
 }
@@ -575,8 +580,9 @@ static void fetch(struct node *node)
     if (fetch_begins_install(node))
         node->state->ops->install(node->state, on_installed, node);
     fetch_run(node);
-    /* The node may have lacked the space for a snapshot.  If it has since caught up from the log,
-     * it no longer needs that snapshot. */
+    /* `snapshot_too_large` says that the node needs a snapshot and has no disk space for it.  Clear
+     * the flag if the node has caught up from the log instead, and so needs no snapshot any
+     * more. */
     if (!node->modes.stateless && statemachine_applied(node->sm) >= node->missed_index)
         node->modes.snapshot_too_large = false;
 }
@@ -613,9 +619,10 @@ struct node_task {
     uint64_t (*deadline)(const struct node *node);
     /* Called once by node_free, while the state of all modules still exists. */
     void (*fini)(struct node *node);
-    /* Each iteration of the event loop has a budget of processor time.  `run` may spend the
-     * remaining budget divided by this number, and finds that allowance in `node->work`.  Set only
-     * for tasks whose processor time grows with the amount of data. */
+    /* Limits the processor time of a task whose work grows with the amount of data.  Each iteration
+     * of the event loop has a time budget.  With a divisor of 4, for example, `node->work` is set
+     * to a quarter of the remaining budget before `run` is called.  0 for tasks that need no
+     * budget. */
     unsigned budget_divisor;
     /* True if the task also runs on a witness, a voter without data.  Otherwise a witness calls
      * neither `run` nor `deadline`. */
@@ -683,16 +690,17 @@ static const struct node_task TASKS[] = {
       .deadline = every_second,
       .budget_divisor = 8 },
 
-    /* Shorten the log, transfer snapshots, and check or repair the state's file. */
+    /* The tasks in this group shorten the log and remember the terms of the dropped entries,
+     * transfer snapshots, and check or repair the state's file. */
     { .start = term_history_start },
     { .run = compact_run },
     { .start = fetch_start, .run = fetch, .deadline = fetch_deadline, .fini = fetch_fini },
     { .start = sender_start, .run = sender_run, .deadline = sender_deadline, .fini = sender_fini },
     { .start = defrag_start, .run = defrag_run, .deadline = every_second, .fini = defrag_fini },
     { .start = scrub_start, .run = scrub_run, .deadline = scrub_deadline },
-    /* repair_start must run after apply_start, which reads from the state whether authentication is
-     * enabled.  A node whose state is damaged starts with an empty state, so that reading may be
-     * wrong.  repair_start overwrites it with the saved setting. */
+    /* repair_start must run after apply_start, because both set node->auth_enabled.  apply_start
+     * takes the value from the state, but a damaged state has been replaced by an empty one.
+     * repair_start then corrects the value from the copy in the log store. */
     { .start = repair_start, .run = repair_run, .deadline = repair_deadline },
 
     /* Find the leader, carry out requested changes of the members, and promote learners. */
@@ -733,15 +741,15 @@ static const struct node_task TASKS[] = {
     { .run = apply_flush, .deadline = apply_deadline, .runs_on_witness = true },
     { .run = log_writer_flush, .fini = log_writer_stop },
 
-    /* Slow reads come last, so that they overlap with the disk writes and messages started above.
+    /* Prefetching and clients' large reads come last, so that they overlap with the disk writes and
+     * messages started above.
      *
-     * Large reads get only a small share of each iteration's processor time.  Otherwise they would
-     * lengthen every iteration, and so delay clients' writes, which each take several
-     * iterations. */
+     * Both get only a small share of the iteration's processor time.  A client's write takes
+     * several iterations, so longer iterations would delay it. */
     { .run = apply_prefetch, .budget_divisor = 4 },
     { .run = reads_run_large, .budget_divisor = 16 },
-    /* The tasks above may have changed this node's health, or the time for which it expects to
-     * block on the disk.  If so, report the new values to the peers now. */
+    /* The tasks above may have changed this node's health, or its estimate of how long disk reads
+     * can make it unresponsive (`pause_ms`).  If so, report the new values to the peers now. */
     { .run = probes_report_changes, .runs_on_witness = true },
 };
 enum { N_TASKS = sizeof TASKS / sizeof TASKS[0] };

@@ -59,8 +59,9 @@ struct node {
     /* True if the applied state has authentication enabled.  Other threads may read this copy of
      * the setting. */
     atomic_bool auth_enabled;
-    /* How long a request may need to complete, estimated from the measured disk and network
-     * latencies.  Other threads may read this field. */
+    /* The time that a request should be allowed, given the measured disk and network latencies.
+     * The API raises its default timeout to this value if the default is shorter.  Other threads
+     * may read this field. */
     atomic_uint request_timeout_ms;
 
     /* ---- the current iteration of the event loop */
@@ -69,9 +70,9 @@ struct node {
     /* The processor time that the running task may still spend in this iteration, in units of about
      * 50 ns.  node_run sets it before each task that has a budget. */
     uint64_t work;
-    /* The processor time that small reads of old revisions have spent in this iteration, in the
-     * units of `work`.  These reads run as soon as they arrive, outside any task's budget, so
-     * queries.c limits them separately. */
+    /* The processor time that reads have spent on looking up past revisions in this iteration, in
+     * the units of `work`.  Only reads that are served on arrival count here.  They run outside any
+     * task's budget, so queries.c uses this sum to limit them. */
     uint64_t past_lookups_work;
     /* The sum of the processor time estimates of all event loop iterations so far, in the units of
      * `work`.  tests/node/work compares this sum with the real processor time. */
@@ -91,9 +92,9 @@ struct node {
     /* The term in which an operator has made this node the leader.  During that term, this node
      * does not hand the leadership to a voter with a higher --leader-priority. */
     raft_term pinned_term;
-    /* The time since which the witness (a voter without a log) has acknowledged entries in place of
-     * a missing node, so that new entries are stored on fewer nodes than usual.  0 if the witness
-     * is not standing in for any node. */
+    /* While a node is missing, the leader may commit entries with the help of the witness (a voter
+     * without a log).  New entries are then stored on fewer nodes than usual.  This is the time at
+     * which that began, or 0 if it is not happening. */
     uint64_t fewer_copies_since_ms;
 
     /* ---- what this node knows of the leader */
@@ -131,14 +132,14 @@ struct node {
     uint32_t n_log_writes; /* How many of the Raft core's log writes are pending. */
     /* True if the next committed entry cannot be applied, because the state's file lacks space. */
     bool apply_waits;
-    /* When this node learned that the entries that it is now applying were committed. */
+    /* The time at which this node learned of the commit of the entries that it is now applying. */
     uint64_t committed_us;
     /* A snapshot or a defragmentation waits until the state's file contains the entries up to this
      * index.  Set by node_demand_flush. */
     raft_index demanded_index;
-    /* A revision that was passed to node_demand_flush.  Compacting up to this revision has made old
-     * versions of keys obsolete.  The caller is waiting until those versions are deleted from the
-     * state's file. */
+    /* The highest revision passed to node_demand_flush.  The node must promptly delete from the
+     * state's file the old versions of keys that a compaction at this revision has made
+     * obsolete. */
     uint64_t demanded_sweep;
 
     /* ---- this node's health */

@@ -136,9 +136,11 @@ void peers_greet(struct node *node, raft_id to)
     peers_send(node, to, LANE_CONTROL, false, &(struct frame){ .type = FRAME_INFO, .request = 0 });
 }
 
-/* Sends each peer an empty message, so that the peer checks this node's identity.  After `holdfast
- * recover`, the members of the old cluster are skipped, because this node's data directory may be a
- * copy of a member that is still running there. */
+/* Sends each peer an empty message, so that the peer checks this node's identity.
+ *
+ * A node whose data directory comes from `holdfast recover` greets only the members of its new
+ * cluster.  The recovery may have been run on a copy of a member's directory.  The old cluster is
+ * then still running with the original, and should be left alone. */
 void peers_greet_all(struct node *node)
 {
     for (uint32_t i = 0; i < node->n_peers; i++)

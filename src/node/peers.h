@@ -52,9 +52,9 @@ struct peer {
     /* True if the peer has told this node directly that the peer has a new address.  From then on,
      * addresses in the replicated state no longer overwrite `raft_addr`. */
     bool moved;
-    /* The highest request id received from the peer, kept to detect duplicates.  Each restart of
-     * the peer begins a new series of ids, so there is one element for each of its last few runs.
-     * The array is a ring buffer, and `n_runs` counts all runs seen so far. */
+    /* Detects duplicate requests.  The upper 32 bits of a request id change when the peer restarts,
+     * so they identify one run of its process.  Each element holds the highest id received from one
+     * run.  A new run overwrites the oldest element.  `n_runs` counts all runs seen so far. */
     uint64_t last_requests[8];
     uint32_t n_runs;
 
@@ -85,13 +85,14 @@ struct peer {
         uint64_t digest;
         bool notified; /* True if the peer was sent the result of the comparison. */
         bool logged;   /* True once this node has logged that the peer's data differs. */
-        /* Used after the leader has said that this node's data differs.  True if the peer has the
-         * same digest as the leader, and so confirms the leader's verdict. */
+        /* True if the leader has said that this node's data differs, and this peer confirms that by
+         * having the same digest as the leader. */
         bool confirms;
     } digest;
 
-    /* On the leader, the peer's newest signed acknowledgement of log entries.  If the peer later
-     * loses those entries, the leader uses the signature to prove the loss to the peer
+    /* On the leader, the peer's newest acknowledgement of log entries, with the peer's signature in
+     * `proof`.  The leader sends it back to the peer, for example after the peer restarts.  The
+     * peer can then check whether its disk has lost entries that it had acknowledged
      * (lost_writes.c).  `term` is 0 if there is no acknowledgement. */
     struct {
         raft_term term;
@@ -99,9 +100,9 @@ struct peer {
         uint64_t proof;
     } receipt;
 
-    /* The peer's last status report, which arrived at `report_ms`.  When the connection to the peer
-     * is lost, `report.pause_ms` (the extra time that this node allows for the peer's disk stalls)
-     * is reset to 0. */
+    /* The peer's last status report, which arrived at `report_ms`.  In `report.pause_ms`, the peer
+     * asks for longer timeouts because it may stall on its disk.  A lost connection is not a disk
+     * stall, so this node then resets `report.pause_ms` to 0. */
     struct member_report report;
     uint64_t report_ms;
     uint64_t report_valid_until_ms;
@@ -135,8 +136,8 @@ struct peer {
         /* True if the peer has failed to store the entries up to `round_index` within the
          * timeout. */
         bool is_late;
-        /* True if the peer stored its entries in time in the previous round of checks, and is not
-         * late in the current round so far. */
+        /* True if the peer met the previous deadline for storing entries, and has not missed the
+         * current one so far. */
         bool keeps_up;
         enum health verdict; /* The peer's health at the last check. */
         uint64_t verdict_ms; /* When `verdict` last changed. */
@@ -179,8 +180,8 @@ void peers_send(struct node *node, raft_id to, enum lane lane, bool urgent,
                 const struct frame *frame);
 /* Returns the state of the connections to and from a peer, or zeros if the peer is unknown. */
 struct link_status peers_link_status(const struct node *node, raft_id id);
-/* Sends an empty message, only to make the peer check this node's identity.  The peer will object
- * if it knows that this node was removed, or has lost acknowledged writes. */
+/* Sends an empty message, only to make the peer check this node's identity.  The peer objects if it
+ * knows that this node was removed, or that this node has lost acknowledged writes. */
 void peers_greet(struct node *node, raft_id to);
 void peers_greet_all(struct node *node);
 

@@ -68,9 +68,10 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
 /* Call when there is no leader and the witness refuses to vote for this node, because this node
  * lacks the log entry at the index `mark`.
  *
- * Records `mark` in `out`, with the names of the other voters that may have that entry but are down
- * or cannot lead.  If there is no such voter, records nothing, because one of the other voters is
- * about to be elected. */
+ * The cluster must then elect another voter, one that has the entry.  If any of the other voters
+ * are down or unfit to lead, the cluster may be waiting for them, so this function records their
+ * names and `mark` in `out`.  Otherwise an election should succeed soon, and nothing is
+ * recorded. */
 static void note_refusal(const struct node *node, raft_index mark, struct node_status *out)
 {
     struct node_member members[MEMBERS_MAX];
@@ -88,7 +89,9 @@ static void note_refusal(const struct node *node, raft_index mark, struct node_s
 static void witness_status(const struct node *node, struct node_status *out)
 {
     out->witness = node_is_witness(node);
-    /* A witness stores no entries, so it must not appear to lag or to have free space. */
+    /* A witness stores no data, so report no free space.  It also applies no entries, so its lag
+     * (`leader_commit` minus `applied`) would grow forever.  A `leader_commit` of 0 shows no
+     * lag. */
     if (out->witness)
         out->leader_commit = out->free_bytes = 0;
     out->bypassed = node->modes.bypassed;
@@ -151,8 +154,9 @@ void node_status(const struct node *node, struct node_status *out)
     out->leader_commit = node->role == RAFT_LEADER ? node->commit : node->leader_commit;
     out->compacted = statemachine_compacted(node->sm);
     out->compacted_early = retention_compacted_early(node);
-    /* Report the version of the applied configuration. A later entry that raises the version may
-     * still be replaced by another leader. */
+    /* Report the version in the applied configuration, at[0], and not in the newest one.  The
+     * newest one may be uncommitted.  If a new leader discarded it, the reported version could go
+     * down again. */
     out->cluster_version = node->configs->at[0].configuration.members.version;
     out->bootstrapping = configs_bootstrapping(node);
     out->voter = configs_is_voter(node, out->id);
@@ -233,9 +237,9 @@ uint32_t node_members(const struct node *node, struct node_member *out)
             at->witness || (peer != NULL ? peer->report.witness : node_is_witness(node));
         member->can_lead = at->voter && !member->witness && health_of(node, at->id) <= HEALTH_FULL;
         member->priority = peer != NULL ? peer->report.priority : node->config.leader_priority;
-        /* A member whose address has changed may be unable to commit the new address to the log,
-         * until the other members contact it there.  So prefer the address that the member has
-         * reported directly to this node. */
+        /* If the member has told this node directly that it has moved, report that address instead
+         * of the one from the log.  The log may be out of date: the member may be unable to commit
+         * its new address as long as the others look for it at the old one. */
         if (peer != NULL && peer->moved)
             memcpy(member->raft_addr, peer->raft_addr, sizeof member->raft_addr);
     }
@@ -320,8 +324,6 @@ bool status_redirect_to_leader(struct node *node, struct op *op)
     struct node_status status;
     ASSERT(op->status != NULL);
     node_status(node, &status);
-    /* Do not redirect if this node is the leader, or if it does not know the leader's address.  The
-     * request then stays on this node. */
     if (status.role == RAFT_LEADER || status.leader_http[0] == '\0')
         return false;
     op->elsewhere = true;

@@ -1,5 +1,5 @@
-/* status.h - completes a client's request.  If the request asks for the node's status, statistics
- * or member list, this module adds them to the result. */
+/* status.h - completes a client's request.  A request may also ask for the node's status,
+ * statistics or member list, and this module adds that information to the result. */
 #ifndef NODE_STATUS_H
 #define NODE_STATUS_H
 

@@ -48,9 +48,9 @@ struct claim claim_parse(struct slice text)
 /* Computes a claim's signature: the first 8 bytes of a SHA-256 over `key` and all fields of the
  * claim except the signature.
  *
- * src/node/membership/lost_writes.c uses the same key to sign other messages, called receipts.  A
- * receipt has a different length than a claim, so a receipt's signature can never pass as a
- * claim's, or the reverse. */
+ * src/node/membership/lost_writes.c signs its receipts with the same key.  That is safe because it
+ * hashes a different number of bytes.  A receipt and a claim therefore never give SHA-256 the same
+ * input, and the signature of one cannot pass for that of the other. */
 static uint64_t signature_of(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE])
 {
     unsigned char bytes[CLAIM_SIZE], digest[SHA256_DIGEST_LENGTH];
@@ -71,10 +71,10 @@ void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own)
 {
-    /* A claim is a signed statement by which a process tells another that both run on copies of one
-     * data directory (claim.h).  A faulty peer could make this process sign a claim that is
-     * addressed to this process itself, and then send that claim back.  The signature would be
-     * valid although no copy is running.  So ignore a claim that this process has signed. */
+    /* Two processes that run on copies of one data directory sign their claims with the same key
+     * (claim.h).  So a valid signature does not prove that the other process exists: a faulty peer
+     * could get this process to sign a claim against itself, and send that claim back.  Reject a
+     * claim whose signer is this process. */
     bool is_reflected = claim->process == own;
     return claim->rival == own && !is_reflected && claim->signature == signature_of(claim, key);
 }

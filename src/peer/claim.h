@@ -15,8 +15,10 @@
  *     No earlier process on that directory could have known the number.  So A runs on a copy.
  *
  * B then compares the facts in A's claim with its own (claim_outranks), and stops if A ranks
- * higher.  A process's rank never falls, and a stopped process signs nothing.  So A and B cannot
- * both stop, however long their claims are delayed, and whichever nodes relay them. */
+ * higher.
+ *
+ * A and B cannot both stop, however long their claims are delayed.  A process's rank never falls.
+ * So if B has stopped, A ranks higher than every claim that B has signed, and B signs no more. */
 #ifndef PEER_CLAIM_H
 #define PEER_CLAIM_H
 
@@ -35,8 +37,8 @@ struct claim {
     uint64_t has_acted;
     raft_term term;
     raft_index commit;
-    /* The claim is addressed to a second process with the same member id.  This is the random
-     * number that identifies that second process. */
+    /* The random number that identifies the process to which this claim is addressed.  That process
+     * has the same member id as the signer. */
     uint64_t rival;
     uint64_t signature;
 };

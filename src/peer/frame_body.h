@@ -46,8 +46,9 @@
 enum answer {
     /* The receiver is alive and is reading the sender's messages. */
     ANSWER_PROGRESS,
-    /* The receiver had opened this connection itself, and its certificates or keys have changed
-     * since then.  It asks the sender to replace the connection. */
+    /* Asks the sender to replace the connection, because the receiver's TLS certificates or keys
+     * have changed.  This answer is used only on a connection that the receiver opened (see
+     * ANSWER_CALL).  Even there, only the sender can switch connections without losing messages. */
     ANSWER_RENEW,
     /* The node that receives messages on this connection cannot connect to their sender.  So it
      * asks the sender to open a second connection, for messages in the opposite direction.

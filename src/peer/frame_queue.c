@@ -1,6 +1,6 @@
-/* frame_queue.c - a ring buffer of outgoing frames (encoded messages).  When the queue is full, it
- * drops the oldest frame.  Raft resends whatever is still needed, and newer messages usually
- * supersede older ones. */
+/* frame_queue.c - a ring buffer of outgoing frames (encoded messages).  A full queue drops its
+ * oldest frame, because newer messages usually supersede older ones.  The loss is safe: Raft
+ * resends whatever is still needed. */
 #include "frame_queue.h"
 
 #include <stdlib.h>

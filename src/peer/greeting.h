@@ -16,14 +16,13 @@
  * remaining short values. */
 enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };
 
-/* Writes the header lines of the request that opens a connection to a peer to `out`.  `extra` holds
+/* Writes to `out` the header lines of the request that opens a connection to a peer.  `extra` holds
  * additional lines, or is "".
  *
- * `rival` may be empty.  Otherwise it is a signed statement (claim.h) from the peer's process that
- * this node has accepted, and proves that this accepted process is running.  The request carries
- * the statement in case it reaches a second process, which runs on a copy of the peer's data
- * directory.  If the second process cannot connect to this node, it has no other way to learn of
- * the first. */
+ * `rival` is for the case that two processes run on copies of the peer's data directory.  Suppose
+ * that this node has accepted process A, but the request reaches process B.  If B cannot connect to
+ * this node, the request is B's only way to learn of A.  So the request carries `rival`, A's signed
+ * statement that it is running (claim.h).  An empty `rival` is not sent. */
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
                             const struct claim *rival, char out[GREETING_HEADERS_MAX]);
 
@@ -34,18 +33,19 @@ void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
 bool greeting_is_answered_by_node(const struct http_client_response *response);
 /* Returns true if the peer says that it is connected to another process with this node's id. */
 bool greeting_is_contested(const struct http_client_response *response);
-/* Returns the claim in the peer's response, or an empty claim if there is none.  A claim is a
- * signed statement from a second process that runs with this node's id, which the peer relays
- * (claim.h). */
+/* A second process may be running with this node's id.  The peer then passes on a signed statement
+ * from that process, called a claim (claim.h).  Returns the claim in the peer's response, or an
+ * empty claim if there is none. */
 struct claim greeting_rival(const struct http_client_response *response);
 /* Returns the random number that identifies the responding process, or 0 if the response has
  * none. */
 uint64_t greeting_process(const struct http_client_response *response);
-/* Returns a description of the peer process that sent `response`.  incumbent_judge uses the
- * description to decide whether this node may talk to that process.
+/* Returns the identity of the process that sent `response`.  Two processes may use the same member
+ * id, for example on a cloned machine.  The caller passes the result to incumbent_judge, which
+ * decides which of them this node talks to.
  *
  * Returns a zeroed struct if the response is not from the member `id` of this cluster.  The caller
- * refuses that responder later, when it checks the ids in the response's body. */
+ * refuses such a response later, when it checks the ids in the response's body. */
 struct applicant greeting_applicant(const struct endpoint *endpoint, raft_id id,
                                     const struct http_client_response *response);
 

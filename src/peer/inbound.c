@@ -8,9 +8,9 @@
  * node's own connection to the peer (outbound_link.c).  So someone who replays recorded requests
  * never sees the replies.
  *
- * If this node cannot connect to a peer, it asks the peer to connect to this node instead, and
- * sends its messages over that connection.  This file also implements these "call backs"
- * (inbound.h). */
+ * If this node cannot connect to a peer, it asks the peer to open a second connection, which then
+ * serves as this node's own.  This file also implements such "call backs" (inbound.h).  A call back
+ * cannot be replayed, because it needs a ticket that is valid only once. */
 #include "inbound.h"
 
 #include "claim.h"
@@ -59,9 +59,9 @@ struct stream {
     /* If the peer opened the connection, this tunnel owns `bev`.  If this node opened the
      * connection at the peer's request, the field is NULL. */
     struct http_tunnel *tunnel;
-    /* The value of endpoint_tls_generation at the last check.  If the current value differs, the
-     * certificates or keys have changed since.  This field is used only if this node opened the
-     * connection. */
+    /* Used only if this node opened the connection.  check_tls keeps the last value of
+     * endpoint_tls_generation here, to notice when this node's certificates or keys change.  It
+     * then asks the peer to replace the connection. */
     unsigned tls_generation;
     struct sender sender;
     bool pinged; /* True if a ping has arrived and has not been answered yet. */
@@ -192,8 +192,9 @@ static void report_progress(struct stream *stream)
     stream->pinged = false;
 }
 
-/* This node accepts only one process for each peer, called the incumbent.  Returns the peer's
- * incumbent if `stream` comes from that process, and NULL otherwise. */
+/* Two processes may claim to be the same peer, for example after a machine was cloned.  This node
+ * talks to only one of them, the incumbent.  Returns the incumbent if `stream` comes from it, and
+ * NULL otherwise. */
 static struct incumbent *incumbent_of(const struct stream *stream)
 {
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
@@ -410,9 +411,9 @@ static void ask_for_call(struct endpoint *endpoint, const struct peer_links *pee
     }
 }
 
-/* Checks whether this node's TLS certificates or keys have changed since it opened the connection.
- * If so, asks the peer to replace the connection.  The peer must do that because it is the sender
- * here, and only the sender can switch connections without losing messages.
+/* If this node's TLS certificates or keys have changed since the last check, asks the peer to
+ * replace the connection.  This node only receives on this connection, and only the sender can
+ * switch connections without losing messages.
  *
  * Returns false if the new TLS settings no longer accept the peer. */
 static bool check_tls(struct stream *stream)
@@ -425,10 +426,12 @@ static bool check_tls(struct stream *stream)
     return tls_is_accepted(stream->endpoint->config.tls, stream->bev);
 }
 
-/* Reads from a connection that this node opened because the peer asked for one.  If the peer's
- * credentials or messages are rejected, closes the connection.  This node's outgoing links to the
- * peer are then reset too, because the peer would otherwise use them at once to ask for a new
- * connection. */
+/* Reads from a connection that this node opened because the peer asked for one.  Closes the
+ * connection if the peer's credentials or messages are rejected.
+ *
+ * In that case this node's outgoing links to the peer are reset too.  The peer asks for connections
+ * by answering on those links (ANSWER_CALL).  If they stayed open, the rejected peer would at once
+ * ask for another connection. */
 static void on_reverse_connection_read(struct bufferevent *bev, void *arg)
 {
     struct stream *stream = arg;
@@ -454,8 +457,8 @@ static void adopt_connection(const struct peer_call *call, struct bufferevent *b
     struct endpoint *endpoint = call->link->endpoint;
     struct sender sender = { .expected = call->link->to->id, .process = process };
     struct stream *stream = add_stream(endpoint, call->peers, &sender);
-    /* The peer sends several pings within `response_timeout_ms`.  So that time can serve as the
-     * read timeout: it closes the connection only if the peer is gone. */
+    /* Use `response_timeout_ms` as the read timeout.  A live peer sends several pings in that time,
+     * so the timeout fires only if the peer is gone. */
     uint32_t ms = endpoint->config.response_timeout_ms;
     stream->bev = bev;
     stream->tls_generation = call->tls_generation;
@@ -644,7 +647,8 @@ void inbound_request(struct endpoint *endpoint, const struct peer_table *peers,
         http_reply(request, 409, "text/plain", NULL, 0, slice_text(why));
     else if (verdict == VERDICT_LATER)
         reply_error(request, 503, "later", "this node is not ready yet");
-    /* The node has accepted the sender, but has no address at which to reply to it. */
+    /* Even an accepted sender must try again later if this node has no address for it yet, because
+     * this node could not reply to its messages. */
     else if (peer_table_find(peers, from) == NULL)
         reply_error(request, 503, "later", "this node does not know the sender yet");
     else
@@ -663,9 +667,9 @@ static void ask_peer(struct endpoint *endpoint, struct peer_links *peer)
     }
 }
 
-/* Handles the response on a connection that this node opened at the peer's request.  The
- * responder's identity is not checked here, because every later batch of messages names its sender,
- * and the node checks that. */
+/* Handles the response on a connection that this node opened at the peer's request.  There is no
+ * need to check here who has responded.  Every later batch of messages names its sender, and is
+ * checked when it arrives. */
 static void on_response(void *arg, const struct http_client_response *response)
 {
     struct peer_call *call = arg;

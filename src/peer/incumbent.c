@@ -34,11 +34,11 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
                                        const struct applicant *applicant, uint64_t now_ms,
                                        uint32_t timeout_ms)
 {
-    /* `applicant` is a process that connects with the member id of an already connected process,
-     * the `incumbent`.  We only want to detect an applicant that runs on a copy of the incumbent's
-     * data directory.  An applicant with a different directory id (`incarnation`) is not a copy, so
-     * it is admitted here.  A later check against the cluster's configuration refuses it with a
-     * more helpful reason. */
+    /* The process `applicant` is connecting with a member id that the process `incumbent` may still
+     * be using.  This function only guards against two processes that run on copies of one data
+     * directory.  Copies have the same directory id (`incarnation`).  If the ids differ, let the
+     * applicant pass: the node will check the id against the cluster's configuration, and can give
+     * a more helpful reason for refusing it. */
     if (!incumbent_excludes(incumbent, applicant->process) ||
         applicant->incarnation != incumbent->incarnation || is_gone(incumbent, now_ms, timeout_ms))
         return APPLICANT_ADMITTED;
@@ -56,12 +56,12 @@ void incumbent_accept(struct incumbent *incumbent, const struct applicant *appli
                                      .must_evict = incumbent->process != 0 };
 }
 
-/* Handles the peer's answer to a challenge.  This node sends a challenge when a second process
- * appears under a peer's id: the process that is already connected must then show that it is alive.
+/* Handles the answer to a challenge.  When a second process appears under a peer's member id, this
+ * node challenges the first process, the incumbent, to prove that it is still alive.
  *
- * The answer is a signed statement, and counts only if its `rival` field names that second process.
- * An answer to an earlier challenge proves nothing, because the connected process may have died
- * since signing it. */
+ * The answer must come from the incumbent, and its `rival` field must name the second process.  An
+ * answer that names another rival is from an earlier challenge, and the incumbent may have died
+ * since then. */
 void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer)
 {
     if (answer->process != incumbent->process || answer->rival != incumbent->challenge.process)

@@ -34,20 +34,21 @@ struct incumbent {
      * connection to this node. */
     uint64_t heard_ms;
 
-    /* Describes the newcomer, a second process that has appeared with this peer's id.
-     * `challenge.process` identifies the newcomer, and is 0 if there is none.  The other fields are
-     * set once the newcomer has sent its claim, a signed statement about itself (claim.h).  This
-     * node relays the claim to the accepted process, which must answer it. */
+    /* The challenge that this node sends to `process` when a second process appears with the same
+     * member id.  `challenge.process` is the id of the second process, or 0 if there is none.  If
+     * the second process has sent a signed statement about itself (claim.h), `challenge` is that
+     * whole statement.  Otherwise the rest of `challenge` is zero. */
     struct claim challenge;
-    /* When this node sent the oldest challenge that the accepted process has not answered yet, or 0
-     * if there is none.  A challenge asks the process to prove that it is still alive. */
+    /* The time since which this node has been waiting for `process` to answer a challenge, and so
+     * prove that it is alive.  It is 0 if this node is not waiting.  Repeating the challenge does
+     * not change this time. */
     uint64_t challenged_ms;
     /* The signed claim (claim.h) with which the accepted process last answered a challenge, and so
      * proved that it is still running.  Empty if there is no answer. */
     struct claim answer;
 
-    /* The next two flags ask inbound_enforce_incumbents to do something.  That function clears
-     * them. */
+    /* The next two flags record pending work.  inbound_enforce_incumbents does that work, and
+     * clears the flags. */
     /* True if `challenge` must be sent to the peer's currently accepted process (the incumbent). */
     bool must_challenge;
     bool must_evict; /* Close the connections of the peer's previous process. */
@@ -60,9 +61,9 @@ struct applicant {
      * number and are always admitted. */
     uint64_t process;
     raft_incarnation incarnation;
-    /* The remote process may know that a second process is running on a copy of its data directory.
-     * It then sends a signed statement that names the second process, to settle which of the two
-     * must stop (claim.h).  Otherwise this field is empty. */
+    /* Usually empty.  Two processes may run on copies of one data directory, and then one of them
+     * must stop.  If the connecting process knows of such a rival, it sends this signed statement,
+     * which lets the rival decide whether to stop (claim.h). */
     struct claim claim;
 };
 

@@ -44,8 +44,9 @@ enum {
     /* The most messages in the queue of the bulk connection.  The limit allows one message for each
      * client write that a node may have pending. */
     BULK_FRAMES_MAX = 16 * 1024,
-    /* The queue of the bulk connection, which carries the large messages, has room for three
-     * messages of the maximum size: a log entry, a write's result and a forwarded write. */
+    /* The most bytes in the queue of the bulk connection.  A log entry, a write's result and a
+     * forwarded write can each fill a message of the maximum size.  The limit leaves room for one
+     * of each. */
     BULK_BYTES_MAX = 3 * PEER_BODY_MAX,
     /* While the connection's output buffer holds this many bytes, further messages stay in the
      * queue. */
@@ -54,9 +55,10 @@ enum {
     LINGER_BYTES = 64 * 1024,
     BACKOFF_MIN_MS = 50, /* The first delay before a reconnect.  Each further failure doubles it. */
     BACKOFF_MAX_MS = 1000,
-    /* While the cluster's shared TLS secret is being rotated, a node has several keys.  If the peer
-     * rejected our first key, the connection uses a later one.  After this many ping intervals, the
-     * link reconnects to try the first key again. */
+    /* While the cluster's shared TLS secret is being rotated, a node has several keys, and prefers
+     * the first.  If the peer lacks that key, the connection uses another one.  After this many
+     * ping intervals, the link reconnects, in case the peer has been given the first key by
+     * then. */
     KEY_TICKS = 8,
     IO_SIZE = 1024 * 1024,
 };
@@ -208,12 +210,12 @@ static struct http_client_request request_on(const struct link *link)
                                          .response_timeout_ms = config->response_timeout_ms };
 }
 
-/* Call when `link` is stuck.  Records a stall if it is the bulk connection (for log entries) and
- * the peer still answers on the control connection.  That suggests that the network drops large
- * packets.
+/* Call when `link` is stuck.  Records a stall if the network seems to drop large packets: the stuck
+ * link is the bulk connection, which carries log entries, while the peer still answers the small
+ * messages on the control connection.
  *
- * Nothing is recorded if the link is still connecting and only the peer is able to open connections
- * (`one_way`), because then this node's attempt is expected to fail. */
+ * `one_way` means that this node cannot connect to the peer at all.  A link that is stuck while
+ * connecting then says nothing about packet sizes, and is ignored. */
 static void note_stall(struct link *link)
 {
     bool is_open = link->state != LINK_CONNECTING;
@@ -317,10 +319,10 @@ static void on_written(struct bufferevent *bev, void *arg)
 
 /* ---- Reading the peer's answers */
 
-/* Handles the peer's report that a second process is running with this node's member id.
- * `challenge` is that process's *claim*, a signed statement from which the two processes decide
- * which of them must stop (claim.h).  Verifies the claim, and sends our own claim back through the
- * peer.
+/* The peer reports that a second process is running with this node's member id.  One of the two
+ * processes must stop.  To decide which, they exchange signed statements, called claims (claim.h).
+ * This function checks the other process's claim, `challenge`, and sends our own claim back through
+ * the peer.
  *
  * Sends nothing if the output buffer is full, so that a peer that never reads cannot make the
  * buffer grow. */
@@ -404,9 +406,9 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     struct link *link = arg;
     (void)bev, (void)what;
     if (link->state == LINK_RENEWING && link->one_way) {
-        /* The old connection has closed so that a new one can replace it.  The peer had opened the
-         * old connection, so ask the peer to open the new one too.  This node does not try to
-         * connect, because a failed attempt would drop the queued messages. */
+        /* This close was expected, because the link is replacing its connection.  `one_way` means
+         * that this node could not connect to the peer earlier.  Another attempt might fail too,
+         * and that would drop the queued messages.  So ask the peer to open the new connection. */
         disconnect(link);
         enter(link, LINK_CONNECTING, link->endpoint->config.response_timeout_ms);
         ask_for_call(link);
@@ -414,9 +416,10 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         disconnect(link);
         endpoint_wake(link->endpoint);
     } else {
-        /* If pings went unanswered, the connection was already stuck before it closed, so record a
-         * stall.  Normally this node's own timeout would detect the stall.  But if the peer had
-         * opened the connection, the peer may have timed out first and closed it. */
+        /* One unanswered ping may still be in flight, but two mean that the connection was stuck
+         * before it closed.  Usually this node's own timeout notices that and records the stall.
+         * But if the peer opened the connection, the peer's timeout can close it first, so record
+         * the stall here too. */
         if (link->pings > 1)
             note_stall(link);
         link->key = 0;
@@ -474,9 +477,9 @@ static void on_refused(struct link *link, const struct blob *body)
 }
 
 /* Returns true if this node may talk to the process that answered at the peer's address.  Returns
- * false if an earlier process with the same member id is still connected (incumbent.h).  In that
- * case, asks that earlier process to connect to this node, so that the link can use that
- * connection. */
+ * false if an earlier process with the same member id is still connected (incumbent.h).  This node
+ * must then keep sending to the earlier process, but the address no longer leads there.  So the
+ * function asks the earlier process to open a connection for this link. */
 static bool admits(struct link *link, const struct applicant *applicant)
 {
     if (incumbent_judge(&link->to->incumbent, applicant, clock_monotonic_ms(),
@@ -555,8 +558,8 @@ static void on_no_response(struct link *link, const struct http_client_response 
     link->key = 0;
     update_hint(link, response, false);
     if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE) {
-        /* The network may be dropping large packets, which a TLS handshake with certificates needs.
-         * Record this as a possible sign of that problem. */
+        /* The peer was reached, but the TLS handshake or the response did not complete.  The
+         * network may be dropping large packets, such as those that carry certificates. */
         note_stall(link);
     }
     ask_for_call(link);
@@ -646,9 +649,9 @@ static void on_response(void *arg, const struct http_client_response *response)
     }
 }
 
-/* Starts an HTTP POST to the peer.  The body is only an envelope (the header of a batch of
- * messages), with no messages after it.  `upgrade` holds the HTTP header lines that ask for a
- * lasting connection.  It is "" if the request only tests the peer's address. */
+/* Starts an HTTP POST to the peer.  The body is an empty batch of messages: only the envelope,
+ * which names the sender and the receiver.  To open a lasting connection, pass the HTTP header
+ * lines for the upgrade in `upgrade`.  To only test the peer's address, pass "". */
 static struct http_client *post_envelope(struct link *link, unsigned key, const char *upgrade,
                                          http_client_fn *done, void *arg)
 {
@@ -663,14 +666,14 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     request.headers = headers;
     request.body = slice_of(envelope, sizeof envelope);
     request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
-    /* Use full-size TCP segments only if the connection will carry this link's own messages.  A
-     * connection that we open at the peer's request carries the peer's messages.  It always uses
-     * small segments, because the peer could not switch to small ones if the network dropped large
-     * packets. */
+    /* Some networks drop large packets.  If that stalls the link's own connection (the one that
+     * on_response handles), the link reconnects with small TCP segments.  Other connections always
+     * use small segments.  In particular, a connection that we open for the peer to send on must
+     * use them, because the peer cannot reopen it with a different segment size. */
     request.full_segments = done == on_response && link->full_segments;
-    /* If the network drops large packets, this attempt must time out before this node switches to
-     * small segments.  The peer may then have to do the same in turn.  To shorten that wait, halve
-     * the timeout if the peer is known to be alive. */
+    /* On a network that drops large packets, this attempt hangs until its timeout, and only then
+     * does this node switch to small segments.  The peer's connection to this node may lose another
+     * timeout in the same way.  So halve the timeout if the peer is known to be alive. */
     if (request.full_segments && peer_answers(link->to))
         request.response_timeout_ms /= 2;
     return http_client_start(endpoint->base, &request, done, arg);
@@ -687,9 +690,11 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
     return post_envelope(link, key, upgrade, done, arg);
 }
 
-/* Starts to connect to the peer.  If `link->one_way` is set, this node could not reach the peer
- * last time, and the peer had to open the connection.  This node's attempt may then take seconds to
- * fail again.  So at the same time, this node asks the peer to open a connection from its side. */
+/* Starts to connect to the peer.
+ *
+ * If `link->one_way` is set, the peer had to open the previous connection, because this node could
+ * not reach the peer.  The new attempt will probably fail too, and that can take seconds.  Instead
+ * of waiting for the failure, the function also asks the peer right away to open a connection. */
 static void connect_link(struct link *link)
 {
     link->tls_generation = endpoint_tls_generation(link->endpoint);
@@ -755,8 +760,9 @@ static void on_probed(void *arg, const struct http_client_response *response)
  * order of the checks:
  *
  *   - This node's certificates or keys have changed.
- *   - The connection was opened by the peer, not by this node.  Now the peer asks for a new
- *     one, or this node has become able to connect to the peer itself.
+ *   - This node could not reach the peer, so the peer opened the connection (`tunnel`).  Now either
+ *     the peer has asked for a new connection (`outdated`), or this node can reach the peer again
+ *     (`one_way` is false).
  *   - The connection should switch between small and full-size TCP segments.
  *   - The connection does not use the first (preferred) of this node's cluster keys.  The peer
  *     may have been given that key by now, so it is time to try it again. */
@@ -790,9 +796,9 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
-        /* If the peer opened this connection, test whether this node can now open its own
-         * connection to the peer.  The nodes may have several shared secret keys for TLS, so
-         * `ticks` selects the next key for each test. */
+        /* `tunnel` is set if the peer had to open this connection for us.  Keep testing whether
+         * this node can connect to the peer by itself.  With several TLS cluster keys, the peer may
+         * accept only some, so each test tries the next key (`ticks` modulo the number of keys). */
         if (link->tunnel != NULL && link->probe == NULL) {
             link->probe = post_envelope(link, link->ticks, "", on_probed, link);
             link->ticks++;
@@ -816,10 +822,10 @@ void link_flush(struct link *link)
 {
     if (!link->endpoint->started)
         return;
-    /* The peer may have reported that it is connected to a second process with this node's id.  In
-     * that case, keep reconnecting even with nothing to send.  Each connection request carries a
-     * signed statement about this process.  The peer relays it, so that the two processes can
-     * decide which of them must stop (claim.h). */
+    /* If `contests_this_process` is set, the peer is connected to a second process with this node's
+     * id.  One of the two processes must stop, and they decide which by exchanging signed
+     * statements through the peer (claim.h).  This process sends its statement with each connection
+     * request, so keep reconnecting even with no frames to send. */
     bool must_greet = link->lane == LANE_CONTROL && link->to->contests_this_process;
     if (link->state == LINK_CLOSED && (link->queue.n > 0 || is_on_trial(link) || must_greet)) {
         connect_link(link);

@@ -68,13 +68,15 @@ struct link {
     /* The value of endpoint_tls_generation when the connection was made.  If the current value
      * differs, the certificates or keys have changed since. */
     unsigned tls_generation;
-    /* The nodes may authenticate TLS with a shared secret (a cluster key), of which there can be
-     * two.  This is the index, from 0, of the key that the handshake uses. */
+    /* Which cluster key the TLS handshake uses: 0 or 1.  A cluster key is a TLS secret that all
+     * nodes share.  A node has two such keys while the operator is replacing one with the other. */
     unsigned key;
-    /* Counts the ping intervals since the connection was opened.  The count matters if several
-     * cluster keys (the nodes' shared TLS secrets) are configured.  If the peer has rejected the
-     * first key, the count decides when the link tries that key again.  It also makes successive
-     * `probe` requests try the keys in turn. */
+    /* Counts ping intervals while the connection is open.  It has two uses, both for a node with
+     * several cluster keys:
+     *   - If the connection does not use key 0, the preferred one, the link reconnects after
+     *     KEY_TICKS intervals to try key 0 again.
+     *   - If the peer opened the connection, this node keeps testing whether it can connect to the
+     *     peer itself.  The count picks the key for each test, so that all keys get a turn. */
     uint32_t ticks;
     /* True if the connection uses full-size TCP segments.  False if it uses small segments, which
      * get through networks that drop large packets (path_check.h). */
@@ -119,10 +121,10 @@ struct address {
     /* True if this node cannot connect, and should ask the peer to open the connection.
      * call_back_run sends the request and clears the flag. */
     bool needs_call;
-    /* A peer that cannot connect to this node asks this node to open the connection instead, and
-     * sends a random number with that request.  This array holds the number for each lane (kind of
-     * connection), or 0 if there is no request.  call_back_run opens the connection and clears the
-     * number. */
+    /* A peer that cannot connect to this node asks this node to open the connection instead.  The
+     * request has a random number, which this node must present when it connects.  This array holds
+     * that number for each lane (kind of connection), or 0 if there is no request.  call_back_run
+     * opens the connection and clears the number. */
     uint64_t call_tickets[LANES];
 };
 
@@ -158,9 +160,12 @@ struct http_client *link_greet(struct link *link, unsigned key, uint64_t ticket,
  * secret that the nodes share for TLS) to try.  `*key` is then the index of that key. */
 bool link_next_key(const struct link *link, const struct http_client_response *response,
                    unsigned *key);
-/* Returns the link's ticket, a random number that is generated when first needed.  Returns 0 while
- * the link has a connection.  If this node cannot connect to the peer, it asks the peer to open the
- * connection instead.  The peer must then present the ticket. */
+/* If this node cannot connect to the peer, it asks the peer to call back, and sends a *ticket* with
+ * that request.  The ticket is a random number that is valid once.  The peer must present the
+ * ticket when it calls, so a replayed call is refused (inbound.h).
+ *
+ * Returns the link's ticket, and generates one if necessary.  Returns 0 while the link has a
+ * connection. */
 uint64_t link_ticket(struct link *link);
 /* Accepts a connection that the peer has opened for this link, and sends on it from now on.  The
  * caller must have checked that `request` carries the number from link_ticket.  `process` is the

@@ -17,19 +17,20 @@ struct own_claim {
      * had time to report whether another process is running with the same member id
      * (start_hold.h). */
     bool may_send;
-    /* If another process was found running on a copy of this data directory, and that process is
-     * the one that must stop, this is its `process` number.  Only the latest such process is
-     * remembered, and 0 means none.  On each new connection, this process sends a signed message
-     * (claim.h) that tells the other process to stop. */
+    /* The `process` number of a rival that must stop, or 0 if there is none.  A rival is another
+     * process that runs on a copy of this data directory.  Only the latest rival is remembered.  On
+     * each new connection to a peer, this process sends a signed statement (claim.h) for the peer
+     * to relay to the rival, which then stops. */
     uint64_t rival;
 };
 
 /* Draws the random number that identifies this process.  The caller must already hold the lock on
  * the data directory.
  *
- * If two processes run on copies of one directory, one can make the other stop with a signed
- * message that names the other's number (claim.h).  Holding the lock ensures that no earlier
- * process on this directory can have seen the new number and signed such a message. */
+ * This process may stop if it gets a message that names its number and is signed with the
+ * directory's key.  It takes such a message as proof that another process runs on a copy of the
+ * directory (claim.h).  Without the lock, the signer could instead be an earlier process that was
+ * still running on this very directory. */
 void own_claim_init(struct own_claim *own);
 
 /* When two processes run on copies of one data directory, they exchange signed statements, called

@@ -1,20 +1,22 @@
 /* path_check.h - detects and works around a network that drops large packets on the way to a peer.
  *
  * A VPN or an overlay network with a wrong MTU silently drops large packets.  Heartbeats still
- * arrive, but the bulk connection, which carries log entries, stalls for ever.  The path to each
- * peer is in one of these states:
+ * arrive, but the bulk connection, which carries log entries, stalls for ever.  This node then
+ * reconnects with small TCP segments.  To test the new connection, it sends *padding*: a large
+ * block of filler bytes, whose arrival the peer confirms.  The path to each peer is in one of these
+ * states:
  *
  *   OK       No problem is known.
- *   BLOCKED  The bulk connection has stalled, which can happen in any state.  This node
- *            reconnects with small TCP segments, and sends a large block of filler (padding).
+ *   BLOCKED  The bulk connection has stalled.  A stall leads here from any state.
  *   SUSPECT  The peer has confirmed the padding, so small segments work.  A test request on a
  *            separate connection now tries full-size segments.  If they arrive, the path is OK.
  *   NARROW   The full-size segments were lost.  The path is OK once a later test succeeds.
  *
- * A firewall may let one block of padding through and still drop the log entries that follow.  So
- * each stall starts a trial period of one response timeout, in which padding is sent with every
- * ping.  If the connection stalls again in that period, the path stays BLOCKED until the peer has
- * confirmed all the padding of a new trial. */
+ * One confirmed block of padding normally ends BLOCKED.  But a firewall may let one block through
+ * and still drop the log entries that follow.  So after each stall, this node sends a block with
+ * every ping until PINGS_MAX blocks are confirmed.  If the connection stalls again before then, one
+ * block is no longer enough: the path stays BLOCKED until PINGS_MAX blocks get through without a
+ * stall. */
 #ifndef PEER_PATH_CHECK_H
 #define PEER_PATH_CHECK_H
 
@@ -35,9 +37,9 @@ struct path {
      * the peer confirms.  This is the number of confirmations still needed to pass the test, or 0
      * if no test is running. */
     uint32_t paddings_due;
-    /* True if the connection stalled again during the padding trial, although it used small TCP
-     * segments.  The state then stays PATH_BLOCKED until the peer has confirmed all `paddings_due`
-     * blocks.  If this is false, one confirmed block ends PATH_BLOCKED. */
+    /* True if the connection stalled again while `paddings_due` was above 0, even though it was
+     * already using small TCP segments.  Normally one confirmed block of filler ends PATH_BLOCKED.
+     * While this flag is set, the peer must confirm all the blocks. */
     bool failed_trial;
     /* The HTTP request that is testing whether full-size TCP segments reach the peer, or NULL. */
     struct http_client *check;
@@ -55,9 +57,9 @@ void path_on_padding_confirmed(struct path *path);
  * this function sets it to PATH_SUSPECT, so that the path is tested again.  It also cancels a
  * running test request. */
 void path_on_peer_lost(struct path *path);
-/* Starts a request that tests whether full-size TCP segments reach the peer.  Does nothing if a
- * test is already running, or unless the path is suspected (PATH_SUSPECT) or known (PATH_NARROW) to
- * drop such segments.  `request` supplies the peer's address, the TLS settings and the timeouts. */
+/* Starts a request that tests whether full-size TCP segments reach the peer.  The test starts only
+ * in the states PATH_SUSPECT and PATH_NARROW, and only if no other test is running.  `request`
+ * supplies the peer's address, the TLS settings and the timeouts. */
 void path_check(struct path *path, struct event_base *base, struct http_client_request request);
 
 /* Returns true if the kernel is retransmitting a TCP segment of this connection after a timeout.

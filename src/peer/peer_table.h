@@ -9,8 +9,8 @@
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 
-/* A peer that cannot connect to this node can ask this node to open the connection instead
- * (inbound.h).  This struct holds one attempt to do that. */
+/* One attempt by this node to open a connection on behalf of a peer.  A peer asks for that when it
+ * cannot connect to this node itself (inbound.h). */
 struct peer_call {
     struct http_client *greeting; /* The HTTP request under way, or NULL if there is no attempt. */
     /* This node's outgoing link to the same peer, for the same kind of traffic (control or bulk).
@@ -25,8 +25,9 @@ struct peer_links {
     struct address address;
     struct link links[LANES];
     struct peer_call calls[LANES];
-    /* When a read from this peer last ended in the middle of a batch of messages, or 0 if that has
-     * never happened. */
+    /* The last time (clock_monotonic_ms) at which a read from this peer ended in the middle of a
+     * batch of messages, or 0 if none has.  A recent time means that a large message is
+     * arriving. */
     uint64_t partial_read_ms;
     struct peer_links *next_gone;
 };

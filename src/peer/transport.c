@@ -132,9 +132,10 @@ static void get_status(struct network *network, raft_id id, struct link_status *
     if (peer->address.path.state == PATH_BLOCKED)
         out->blocked_ms = clock_monotonic_ms() - peer->address.path.blocked_since_ms;
     out->narrow = peer->address.path.state == PATH_NARROW;
-    /* Report a failure to connect only if it affects the connection for control messages.  Unlike
-     * the one for bulk data, that connection always has messages to send and keeps reconnecting.
-     * So its recorded failure is up to date. */
+    /* Report a failure to connect only while the control link is down, or is up only because the
+     * peer connected to us (`one_way`).  The control link always has messages to send, so it keeps
+     * reconnecting and keeps `failure` up to date.  The bulk link may be idle, and its last failure
+     * may be long past. */
     const struct link *control = &peer->links[LANE_CONTROL];
     peer->address.failure.calls_back = control->tunnel != NULL;
     if ((control->state != LINK_OPEN || control->one_way) && peer->address.failure.step != NULL)

@@ -119,10 +119,11 @@ static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
  * First, a server that already knows this term's leader casts no new vote, because the vote could
  * only disrupt the cluster.
  *
- * Second, a server in a new cluster, whose log is still empty, does not repeat its vote if the same
- * candidate asks again.  That candidate may have won this term already, and then lost its disk and
- * forgotten about it.  The restriction is not needed once the server has log entries, because it
- * then refuses any candidate with an empty log (§5.4.1). */
+ * Second, a server whose log is still empty, as in a new cluster, does not repeat its vote if the
+ * same candidate asks again.  The candidate may have won this term, lost its disk, and started
+ * over.  If it won the same term again, it could write different entries with the same index and
+ * term.  A server with log entries may repeat its vote, because it refuses a candidate with an
+ * empty log anyway (§5.4.1). */
 static bool may_vote(const struct raft *r, raft_id candidate)
 {
     if (r->vote == candidate)
@@ -176,9 +177,9 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
         return;
     }
     /* A server that has recently heard from a leader "does not update its term or grant its vote"
-     * (thesis 4.2.3).  This rule applies only with `check_quorum`, which makes a leader step down
-     * when it no longer hears from a majority.  Otherwise a leader that can send but not receive
-     * would block elections with its heartbeats for ever. */
+     * (thesis 4.2.3).  The rule needs `check_quorum`, which makes a leader step down when it no
+     * longer hears from a majority.  Without `check_quorum`, a leader that can send but not receive
+     * would keep sending heartbeats, and the rule would block elections for ever. */
     if (msg->term >= r->term && r->config.check_quorum && !msg->vote.transfer &&
         leader_is_alive(r)) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
@@ -191,9 +192,9 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     if (granted)
         r->vote = msg->from;
     /* If this request has deposed us as leader, restart the election timer even if we refuse the
-     * vote, so that the election has time to finish (paper §5.6).  Otherwise, with slow disks, our
-     * timer would expire and we would depose the new leader.  That server would then do the same to
-     * the next leader. */
+     * vote (paper §5.6).  An election takes long on slow disks, because each voter must store its
+     * vote.  Without the restart, our timer would expire too soon, and we would depose the winner.
+     * Every deposed leader would do the same, so no leader would last. */
     if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
@@ -215,18 +216,19 @@ static bool is_for_other_incarnation(const struct raft *r, const struct raft_msg
 
 /* Returns true if this server still counts the votes for its candidacy in the current term.
  *
- * It keeps counting them even after its election has timed out and it has gone back to asking for
- * pre-votes.  The late votes arrive in time, because a voter answers the new pre-vote request only
- * after it has stored and sent its vote.  So the election can still succeed, however slow the
- * voters' disks are. */
+ * If the voters' disks are slow, every election may time out before the votes arrive.  So a
+ * candidate that has timed out and is asking for pre-votes again still counts late votes.  Each
+ * voter sends its vote before it answers the new pre-vote request.  The candidate can thus win this
+ * term before the pre-votes make it start the next one. */
 static bool awaits_votes(const struct raft *r)
 {
     return r->role == RAFT_CANDIDATE ||
            (r->role == RAFT_PRECANDIDATE && (r->granted[r->self] & GRANT_VOTE) != 0);
 }
 
-/* Counts a vote or pre-vote only for the election that requested it.  Neither a delayed pre-vote
- * nor a vote from an earlier term may count as a vote.
+/* Counts a reply only if it answers the request that this server is waiting on.  Replies can arrive
+ * late: a pre-vote must never be counted as a real vote, and a vote from an earlier term must not
+ * be counted at all.
  *
  * This function does not update our term.  on_message has already adopted a higher term from any
  * reply other than a granted pre-vote. */

@@ -21,9 +21,11 @@ void election_tick(struct raft *r);
  * voter. */
 void campaign(struct raft *r, bool transfer);
 
-/* Answers a request for a vote or a pre-vote.  Unlike the handlers of other messages, this one
- * compares the message's term with the server's own, and adopts a higher term if necessary.  The
- * caller must not do so first. */
+/* Answers a request for a vote or a pre-vote.
+ *
+ * For other messages, the caller adopts a higher term before it calls the handler.  It must not do
+ * so here, because some requests must leave the server's term unchanged, such as a pre-vote.  This
+ * function adopts the term itself when that is right. */
 void on_vote(struct raft *r, const struct raft_msg *msg);
 
 /* Counts a vote or a pre-vote.  With a majority, a pre-candidate becomes a candidate, and a

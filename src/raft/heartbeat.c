@@ -46,11 +46,12 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now)
 }
 
 /* Returns the time at which the leader considers a member silent for too long.  `contact` is when
- * the member last answered, and it normally has the network timeout from then on.
+ * the member last answered.  Normally the next answer is due within the network timeout.
  *
- * `quorum_since` is when this server became leader, or last changed the configuration.  A member
- * that has not answered since then is timed from `quorum_since`, and gets the longer commit
- * timeout.  That is because the member must write the new term to disk before it can answer. */
+ * `quorum_since` is when this server became leader, or last changed the configuration.  The first
+ * answer after that can be slow, because the member may have to write a new term to disk.  So that
+ * answer is due within the commit timeout, which allows for a disk write, counted from
+ * `quorum_since`. */
 raft_msec contact_deadline(const struct raft *r, raft_msec contact)
 {
     raft_msec deadline = contact > r->quorum_since ? contact + raft_network_timeout(r)
@@ -95,13 +96,13 @@ raft_msec leader_deadline(const struct raft *r)
 }
 
 /* Resends whatever may have been lost on the way to a follower that has just answered a heartbeat:
- *   - A witness is asked again to acknowledge the log up to `marked`.
+ *   - A witness gets the leader's last request for an acknowledgement again.
  *   - A follower that needs a snapshot is offered the snapshot again.
- *   - A follower with unanswered appends gets an append without entries.  It accepts that only
- *     if the earlier entries have arrived, so large batches are resent only if really lost.
+ *   - A follower with unanswered appends gets an empty append, which it rejects if it lacks the
+ *     preceding entries.  The leader thus resends large batches only if they were really lost.
  *
- * Reads cause extra heartbeats, so the flag `retried` limits this to once per heartbeat
- * interval. */
+ * Reads cause extra heartbeats.  The flag `retried` keeps the leader from resending more than once
+ * per heartbeat interval. */
 static void retry_replication(struct raft *r, uint32_t slot)
 {
     struct progress *p = &r->progress[slot];

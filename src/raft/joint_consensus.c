@@ -118,9 +118,11 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
     return true;
 }
 
-/* Returns true if the configuration `new` illegally turns a witness (a member without a log) into a
- * full member, or the reverse.  That change is legal only for a learner whose incarnation (the id
- * of its data directory) is still unknown to the leader. */
+/* Returns true if the configuration `new` turns a witness (a member without a log) into a full
+ * member, or the reverse.  Such a change is not allowed.
+ *
+ * The function makes one exception: a learner may still change while the leader does not know its
+ * incarnation (the id of its data directory). */
 static bool changes_witness_flag(const struct raft *r, const struct raft_members *new)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {

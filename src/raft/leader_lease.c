@@ -51,13 +51,14 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
         p->timed_round = r->round;
         p->timed_sent_at = r->now;
     }
-    /* A follower measures how stale its commit index is by sending a ping, which the leader echoes
-     * here.  The echo normally means that the heartbeat's commit index includes everything that was
-     * committed before the ping was sent.
+    /* The follower has sent a number, `ping`, to find out how stale its commit index is.  Send the
+     * number back as `pong`.  This tells the follower: "this heartbeat's commit index covers
+     * everything that was committed up to `behind_ms` before your ping".
      *
-     * But the leader can vouch for its commit index only up to the time `confirmed`, when a
-     * majority last followed it.  A newer leader may have committed entries since.  So if the ping
-     * arrived after `confirmed`, also report the difference. */
+     * `behind_ms` is needed because this leader may have been replaced without knowing it.  A
+     * majority last followed this leader at the time `confirmed`, and a newer leader may have
+     * committed entries since.  So if the ping arrived 30 ms after `confirmed`, `behind_ms` is
+     * 30. */
     raft_msec behind = confirmed < p->ping_received ? p->ping_received - confirmed : 0;
     if (p->ping == 0 || confirmed == 0 || behind > UINT32_MAX)
         return;
@@ -100,12 +101,12 @@ raft_msec raft_lease(const struct raft *r)
 
 /* ---- On a follower */
 
-/* Advances `r->fresh_as_of`.  This follower's `fresh_commit` covers every entry that was committed
- * by that time.
+/* Call when `heartbeat` echoes this follower's latest ping.  Records how fresh the heartbeat's
+ * commit index is: it covers every entry that was committed before the time `fresh_as_of`.
  *
- * The heartbeat echoes the follower's latest ping, so the leader sent it after `ping_sent`.  But
- * the leader can vouch for its commit index only as of the time when a majority last confirmed its
- * leadership.  `behind_ms` allows for that delay, and is subtracted. */
+ * That time is normally `ping_sent`, because the leader sent the heartbeat after it got the ping.
+ * But a majority may have last confirmed the leader `behind_ms` before the ping arrived.  A newer
+ * leader could have committed entries in that gap, so subtract `behind_ms`. */
 static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
     raft_msec behind = heartbeat->heartbeat.behind_ms;
@@ -115,10 +116,10 @@ static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
     r->fresh_commit = heartbeat->heartbeat.commit;
 }
 
-/* Fills in, in the heartbeat reply, for how long the follower promises not to vote for another
- * server.  The leader's lease depends on this promise.  Without the option `check_quorum`, a
- * follower grants votes even while it has a leader (on_vote in election.c), so it then promises 0
- * ms. */
+/* Sets `promise_ms` in a follower's heartbeat reply.  The follower promises not to vote for another
+ * server for that long, and the leader's lease depends on this promise.  Without the option
+ * `check_quorum`, the promise is 0 ms, because the follower then grants votes even while it has a
+ * leader (on_vote in election.c). */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply)
 {
     uint64_t pong = heartbeat->heartbeat.pong;

@@ -80,9 +80,9 @@ void transfer_end(struct raft *r)
 
 /* Handles TimeoutNow: the leader wants to hand over to this server, so start an election at once.
  *
- * If this server is a candidate in the message's term, it ignores the message.  That never blocks a
- * real transfer, because the leader's earlier appends or heartbeats would have turned this server
- * into a follower. */
+ * A candidate can safely ignore the message.  A leader sends appends or heartbeats before it sends
+ * TimeoutNow, and those turn a candidate into a follower.  So the target of a transfer is no longer
+ * a candidate when TimeoutNow arrives. */
 void on_timeout_now(struct raft *r, const struct raft_msg *msg)
 {
     if (!may_campaign(r) || r->role == RAFT_CANDIDATE || r->role == RAFT_LEADER) {

@@ -193,10 +193,11 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     add_members(r);
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
-        /* A leader keeps sending the log to a removed member for a while, so that member keeps a
-         * slot.  A removed witness gets no slot: only the old configuration says that it is a
-         * witness, so the leader would start sending it log entries, which a witness does not
-         * store. */
+        /* `slot == r->n_slots` means that the new configuration lacks this server.  A leader gives
+         * a removed server a slot anyway, to send it the log until it learns of its removal.
+         *
+         * A removed witness is the exception, because it stores no log.  Outside the configuration,
+         * slot_is_witness would no longer recognise it, and the leader would send it entries. */
         bool was_witness = i < before->n && before->at[i].witness;
         if (slot == r->n_slots && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], departed[i].index > 0 ? departed[i].index : r->members_index);
@@ -288,10 +289,9 @@ raft_index members_latest_index(const struct raft *r)
     return r->configs[r->n_configs - 1].index;
 }
 
-/* Returns the highest index that is known to be committed.  This is `commit`, or the index of the
- * oldest configuration in `configs` if that is higher.  A leader appends a configuration only after
- * the previous one is committed.  So a later configuration in the log proves that the oldest one is
- * committed, even if `commit` has not reached it yet. */
+/* Returns the highest index that is known to be committed.  This is normally `commit`.  But the
+ * oldest configuration, configs[0], is always committed, and `commit` may not have reached it yet,
+ * for example after a restart.  The result is then the index of that configuration. */
 raft_index members_known_commit(const struct raft *r)
 {
     return r->configs[0].index > r->commit ? r->configs[0].index : r->commit;
@@ -367,9 +367,10 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
         old++;
     struct raft_config_at base = { .index = last, .members = *members };
     n = r->n_configs - old;
-    /* If `old` is 0, all known configurations are newer than the snapshot.  That happens only if
-     * `configs` was full earlier, so that older configurations were dropped.  Drop the oldest
-     * remaining configuration to make room for the snapshot's. */
+    /* The snapshot's configuration goes into configs[0], and replaces the first `old`
+     * configurations.  Normally `old` is at least 1, because `configs` reaches back to the
+     * snapshot's index.  But push() drops the earliest configurations when the array is full, so
+     * `old` can be 0.  Then give up the oldest configuration to free the slot. */
     if (old == 0) {
         ASSERT(n > 0);
         old = 1;

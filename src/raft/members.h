@@ -48,9 +48,10 @@ uint64_t members_reached(const struct raft *r, const uint64_t *values);
  * configuration is the initial one that was passed to raft_init. */
 raft_index members_latest_index(const struct raft *r);
 
-/* Returns the highest index known to be committed.  This is normally the commit index.  But a
- * configuration entry is known to be committed once a later configuration follows it, so the result
- * can be the higher index of such an entry. */
+/* Returns the highest index known to be committed.  This is normally the commit index, but can be
+ * higher.  A leader appends a configuration only after the previous one is committed.  So a log
+ * with configurations at the indexes 5 and 9 proves that entry 5 is committed, even if the commit
+ * index is still 3. */
 raft_index members_known_commit(const struct raft *r);
 
 /* Loads the configurations from `boot`.  Call after terms_init has loaded the log. */

@@ -72,8 +72,8 @@ void progress_sent_partly(struct progress *p, raft_index last)
     if (last < p->match)
         last = p->match;
     if (p->state != PROGRESS_REPLICATE || last >= p->next - 1) {
-        /* There is nothing to undo.  Sending advances `next` only in the state PROGRESS_REPLICATE,
-         * and `next` must be moved back only if it is beyond `last + 1`. */
+        /* `next` need not move back.  Either progress_sent has not advanced it, because the state
+         * is not PROGRESS_REPLICATE, or all entries before `next` were really sent. */
         return;
     }
     bool shortened = false;

@@ -41,8 +41,9 @@ struct progress {
     /* True if appends sent to this member have gone unanswered for a whole heartbeat interval.  The
      * flag is updated once per interval, and can be true only in the state PROGRESS_REPLICATE. */
     bool is_overdue;
-    /* True if the leader has already resent an unanswered message to this member in the current
-     * heartbeat interval. */
+    /* A reply to a heartbeat makes the leader retry whatever this member has left unanswered
+     * (retry_replication).  This flag is then set until the next heartbeat interval, so that there
+     * is only one retry per interval. */
     bool retried;
     /* True if the leader has started to resend the unacknowledged appends to this member.  Until
      * `match` rises or the heartbeat interval ends, the leader then ignores the member's rejections
@@ -68,8 +69,8 @@ struct progress {
     raft_msec promised_until;
 
     /* The `ping` number from the member's latest heartbeat reply, or 0.  The leader echoes the
-     * number in its next heartbeat.  The member uses the echo to measure how stale its own data
-     * is. */
+     * number in its next heartbeat.  The member then knows that this heartbeat is newer than that
+     * reply, which tells it how stale its own data can be (leader_lease.c). */
     uint64_t ping;
     raft_msec ping_received;
     /* The values of `match` and `next` at the start of this heartbeat interval. */
@@ -99,8 +100,8 @@ void progress_sent_partly(struct progress *p, raft_index last);
 bool progress_matched(struct progress *p, raft_index match);
 
 /* Call once per heartbeat interval.  Sets `is_overdue` if appends have gone unanswered for the
- * whole interval.  The leader may repeat an unanswered message only once per interval, so this
- * function also clears the flags that enforce that limit. */
+ * whole interval.  Also clears `retried` and `resent`, so that the leader may resend unanswered
+ * messages once more in the new interval. */
 void progress_on_heartbeat(struct progress *p);
 
 #endif

@@ -78,9 +78,10 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
         raft_emit(r, RAFT_TRACE_TERMS_DROPPED, r->log.base, 0, 0, 0);
     r->role = RAFT_FOLLOWER;
     members_init(r, boot);
-    /* To measure how stale its commit index is, a follower puts a sequence number (`ping`) into its
-     * heartbeat replies, and the leader echoes that number.  Start at a random number other than 0,
-     * so that an echo from before the restart is not mistaken for a new one. */
+    /* A follower numbers its heartbeat replies (`ping`), and the leader echoes the number in a
+     * later heartbeat.  The echo proves that the heartbeat, with its commit index, is newer than
+     * the reply.  Start at a random number other than 0, so that an echo from before the restart is
+     * not mistaken for a new one. */
     r->ping = (config->seed ^ (config->seed >> 31)) | 1;
     r->ping_sent = now;
     /* Just before the restart, this server may have promised a leader not to vote for others for
@@ -155,8 +156,9 @@ static enum raft_status dispatch(struct raft *r, const struct raft_event *event)
 /* Returns the number (ticket) of the disk write that must be durable before `msg` is sent.
  *
  * A reply to an append or to a vote request confirms all of this server's changes so far, so it
- * waits for the newest write.  A later write may erase the acknowledged entries before the reply
- * leaves.  That is safe, because the effect is the same as if the network had delayed the reply.
+ * waits for the newest write.  While an append reply waits, a newer leader may overwrite the
+ * entries that it acknowledges.  Sending the reply is still safe: it could just as well have left
+ * earlier and been delayed in the network.
  *
  * Requests and heartbeat replies wait only for the write of the term and the vote, not for entries.
  * So a leader sends appends while its own disk is still writing the same entries (thesis 10.2.1).

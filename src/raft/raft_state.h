@@ -113,7 +113,8 @@ struct raft {
     raft_index leader_commit;
     raft_term leader_commit_term;
     bool stateless; /* True while the server has lost its applied state and waits for a snapshot. */
-    bool stalled;   /* True while this server's disk is stalled (RAFT_DISK). */
+    /* True while this server's disk is stalled, as reported by the event RAFT_DISK. */
+    bool stalled;
 
     raft_msec now;
     uint64_t random;
@@ -129,18 +130,19 @@ struct raft {
      * leader's lease relies on that promise, so the time never moves back. */
     raft_msec promised_until;
 
-    /* A follower measures how stale its commit index is with a round trip to the leader.  It puts
-     * this sequence number into each heartbeat reply, until the leader echoes the number in a
-     * heartbeat (leader_lease.c). */
+    /* A follower sends this sequence number in each heartbeat reply, and the leader echoes it in a
+     * heartbeat.  The echo proves that the heartbeat was sent after `ping_sent`.  The follower uses
+     * that to work out how stale its commit index can be (leader_lease.c). */
     uint64_t ping;
     raft_msec ping_sent;
     /* Every entry that was committed before this time has an index of at most `fresh_commit`. */
     raft_msec fresh_as_of;
     raft_index fresh_commit;
 
-    /* A witness is a voter without a log.  `fewer_copies` is true while the leader needs a
-     * witness's acknowledgements to commit entries.  `bypassed` is true if this server is the
-     * follower that the witness stands in for.  This server may then lack committed entries. */
+    /* `fewer_copies` is true while the leader commits entries with the help of a witness (a voter
+     * without a log).  `bypassed` is true on a follower if the leader commits without that
+     * follower, by counting the witness instead.  A bypassed follower may lack committed
+     * entries. */
     bool fewer_copies, bypassed;
 
     /* A witness stores no log.  In its place it keeps a mark: the highest index and term that a
@@ -160,16 +162,16 @@ struct raft {
     /* In a new cluster's first election, the id of the voter that has identified itself as a
      * witness, or 0. */
     raft_id granted_witness;
-    /* The minimum cluster version for a new cluster's first configuration, copied from the event
-     * that is being handled.  It is used only if this server becomes that cluster's first
-     * leader. */
+    /* A copy of `first_version` from the current raft_event.  If that event makes this server the
+     * first leader of a new cluster, the cluster starts with at least this cluster version. */
     uint16_t first_version;
 
     /* The leader's view of each server's log.  In the leader's own slot, `match` is the last entry
      * that is durable on its own disk. */
     struct progress progress[SLOTS_MAX];
-    /* When this server became leader, or last appended a configuration.  The check for a live
-     * majority pretends that every member answered at that time. */
+    /* The time at which this server became leader, or last appended a configuration.  A leader
+     * steps down if a majority stays silent for too long.  Silence is counted from this time at the
+     * earliest, so that the members have time to answer. */
     raft_msec quorum_since;
     /* The index of the last no-op or configuration entry that this leader has appended. */
     raft_index last_noop_or_config;
@@ -182,16 +184,17 @@ struct raft {
         raft_index marked; /* The highest index that a witness was asked to acknowledge. */
         /* The highest index that a majority has stored, without counting witnesses. */
         raft_index stored;
-        /* To tell whether the voters with a log keep up without a witness, the leader times the
-         * progress of `stored` in rounds.  The current round ends when `stored` reaches
-         * `round_index`.  `round_size` is how many entries `stored` was below `round_index` when
-         * the round began. */
+        /* The leader measures in rounds how fast the voters other than the witness store entries.
+         * Each round has a target, `round_index`, and ends at the latest when `stored` reaches that
+         * target.  If a round takes too long, the witness is needed.  `round_size` is the backlog
+         * at the round's start: `round_index` minus `stored`. */
         raft_index round_index, round_size;
-        /* `round_since` is when the current catch-up round began.  `progress_at` is when `stored`
-         * last increased. */
+        /* `round_since` is the time at which the current round (see `round_index`) began.
+         * `progress_at` is the last time in this round that the voters with a log advanced the
+         * index `stored`.  It starts out equal to `round_since`. */
         raft_msec round_since, progress_at;
-        /* True if, since `round_since`, `stored` has never stood still for as long as a commit
-         * timeout. */
+        /* True at the start of each round.  Becomes false if `stored` stops growing for the length
+         * of a commit timeout. */
         bool is_steady;
     } witness;
     raft_msec heartbeat_deadline;
@@ -201,8 +204,9 @@ struct raft {
     /* True once this leader has sent TimeoutNow in this term.  The receiver can then be elected at
      * any moment, so this leader may no longer rely on its leader lease for reads. */
     bool sent_timeout_now;
-    /* The number of the newest round of heartbeats.  It keeps rising across terms, so an old reply
-     * cannot confirm a new read. */
+    /* The number of the newest round of heartbeats.  It is not reset in a new term.  Otherwise a
+     * late reply to an old round could be taken for a reply to the round that a read is waiting
+     * for. */
     uint64_t round;
     uint32_t reads_head, n_reads;
     /* A ring buffer of the reads that wait for a round of heartbeats to confirm the leadership,

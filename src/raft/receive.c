@@ -239,9 +239,10 @@ enum raft_status on_message(struct raft *r, const struct raft_msg *msg,
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return RAFT_OK;
     }
-    /* Two kinds of message are exempt from the usual comparison of terms.  For a vote request,
-     * on_vote decides whether to adopt the term.  A granted pre-vote echoes a future term, which
-     * must not be adopted. */
+    /* Two kinds of message skip the usual comparison of terms.  A vote request must not always
+     * raise our term, for example while our leader is alive, so on_vote compares the terms itself.
+     * A granted pre-vote carries the term that we would campaign in, and that term has not begun
+     * yet. */
     bool is_granted_pre_vote =
         msg->type == RAFT_VOTE_REPLY && msg->vote_reply.pre && msg->vote_reply.granted;
     bool is_exempt = msg->type == RAFT_VOTE || is_granted_pre_vote;

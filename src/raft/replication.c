@@ -26,8 +26,9 @@
 
 static void append_message(struct raft *r, uint32_t slot, raft_index prev, uint32_t n)
 {
-    /* The append needs the term of entry `prev`, but compaction has discarded the terms before
-     * `log.base` (pitfall B21 in docs/internals/TESTING.md). */
+    /* The caller must not pass a `prev` below `log.base`.  The message needs the term of entry
+     * `prev`, and compaction has discarded the terms of those entries (pitfall B21 in
+     * docs/internals/TESTING.md). */
     ASSERT(prev >= r->log.base);
     struct raft_msg *msg = raft_message(r, RAFT_APPEND, r->slot_id[slot]);
     msg->append.prev = prev;
@@ -187,18 +188,21 @@ static void become_probe(struct raft *r, uint32_t slot)
 
 /* Handles a reply that says a server's log is durable and matches the leader's up to `match`.
  *
- * The leader also sends such a reply to itself when its own disk write finishes.  That reply stays
- * valid however late it arrives, because the written entries cannot have changed.  If the term has
- * changed, on_message drops the reply.  If it has not, the leader "never overwrites or deletes
- * entries in its log" (Leader Append-Only, paper §5.3). */
+ * The leader also sends such a reply to itself when its own disk write finishes.  Even if that
+ * reply arrives late, the written entries are still in the log: within its term, a leader "never
+ * overwrites or deletes entries in its log" (Leader Append-Only, paper §5.3).  A reply from an
+ * earlier term never gets here, because on_message drops it. */
 static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
 {
     struct progress *p = &r->progress[slot];
     bool answers_probe = p->state == PROGRESS_PROBE && match + 1 >= p->next;
     bool advanced = progress_matched(p, match);
-    /* Stop probing for the point where the two logs match only if this reply answers the current
-     * probe.  If the probe carried entries, its reply must raise `p->match`.  A reply that does not
-     * is stale, and acting on it would send all entries again. */
+    /* A probe is an append that tests where the follower's log matches the leader's.  If the
+     * follower has accepted the current probe, resume normal replication after `p->match`.
+     *
+     * A late reply to an older append must not count, or the leader would send all entries after
+     * `p->match` again.  The reply to a probe with entries raises `p->match` (`advanced`).  Only
+     * the reply to an empty probe may just repeat `p->match`. */
     if (answers_probe && (advanced || (p->probe_empty && match == p->match)))
         progress_become_replicate(p);
     /* If the follower's log now reaches the leader's last compacted entry, the follower needs no
@@ -210,13 +214,14 @@ static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
         advance_commit(r);
 }
 
-/* Call when a follower has refused an append.  Returns true if the follower's log stops matching
- * the leader's before `log.base`, the last entry that the leader has compacted.  `agree` is the
- * leader's estimate of the last matching index.
+/* Call when a follower has refused an append.  Returns true if the follower lacks the entry
+ * `log.base`, the last one that the leader has compacted.  Appends can then no longer repair the
+ * follower's log.
  *
- * That estimate comes from terms_find, which never returns less than `log.base`.  So this function
- * also examines the follower's reply: the logs differ at `log.base` if the reply has a lower index
- * (`conflict`) or a lower term (`conflict_term`) than that entry. */
+ * `agree` is the leader's estimate of the last index at which the two logs match.  `agree` alone is
+ * not enough, because the search for it (terms_find) stops at `log.base` even if the logs differ
+ * there.  So also check the hint in the follower's reply.  `conflict` is the last index at which
+ * the follower's log might match, and `conflict_term` is the follower's term at that index. */
 static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg, raft_index agree)
 {
     return agree < r->log.base || msg->append_reply.conflict < r->log.base ||
@@ -229,10 +234,12 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
 {
     struct progress *p = &r->progress[slot];
     raft_index prev = msg->append_reply.match;
-    /* One lost append makes the follower refuse all later appends.  Resending for each of those
-     * refusals would be wasteful, so ignore a refusal that is stale.  It is stale if the follower
-     * has acknowledged `prev` since, if the leader is now probing another index, or if the leader
-     * has already begun to resend. */
+    /* One lost append makes the follower refuse all later appends, and resending for each refusal
+     * would be wasteful.  So ignore a refusal that is out of date:
+     *   - The follower has since acknowledged `prev`, or an index above `conflict`.
+     *   - The leader has already moved `next` back to `prev` or below.
+     *   - The leader is probing another index, or has already begun to resend (`has_gone_back`).
+     *   - The leader has switched to sending a snapshot. */
     bool is_acknowledged_since = prev <= p->match || msg->append_reply.conflict < p->match;
     bool has_gone_back = p->state == PROGRESS_PROBE ? prev != p->next - 1 : p->resent;
     bool is_stale =
@@ -241,14 +248,13 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
-    /* Find `agree`, the last index at which the leader's and the follower's logs may still match.
-     * The leader skips its own entries with a term above `conflict_term`, because the follower
-     * cannot have them.  This is how it can "decrement nextIndex to bypass all of the conflicting
-     * entries in that term" (paper §5.3).
+    /* Find `agree`, the last index at which the two logs may still match.  The follower says that
+     * they cannot match after the index `conflict`, where its entry has the term `conflict_term`.
+     * Its earlier entries cannot have a higher term, so the leader also skips back over its own
+     * entries with a higher term (the optimization in paper §5.3).
      *
-     * If the follower refused only because an earlier append was lost, `agree` is the last entry
-     * that the follower has received.  That entry may not be on the follower's disk yet, so
-     * p->match is not raised to `agree`. */
+     * The follower may have the entry `agree` only in memory so far.  So `p->match`, which counts
+     * durable entries, is not raised to `agree`. */
     raft_index agree =
         terms_find(&r->log, msg->append_reply.conflict, msg->append_reply.conflict_term);
     if (agree >= prev)
@@ -280,16 +286,17 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
         /* This reply committed the leader's own removal, and the leader has stepped down. */
         return;
     }
-    /* If the sender is a witness, handling this reply may have removed it from the cluster.  In
-     * that case `slot`, its index in the leader's per-member arrays, is no longer valid. */
+    /* This reply may have advanced a membership change, which reassigns the slots.  A removed
+     * witness loses its slot at once, so `slot` may now be past the last one. */
     if (slot < r->n_slots)
         replicate_to(r, slot);
     transfer_advance(r);
 }
 
 /* Handles RAFT_UNREACHABLE: the connection to `peer` has failed.  The appends in flight to `peer`
- * are probably lost, and new ones would be lost too.  Setting `probe_sent` stops all appends until
- * the peer answers a heartbeat.  retry_replication then sends a probe. */
+ * are probably lost, and new ones would be lost too.  So the leader acts as if it had sent a probe
+ * and were waiting for the reply (`probe_sent`), which stops all appends.  Once the peer answers a
+ * heartbeat, retry_replication sends a real probe. */
 enum raft_status on_unreachable(struct raft *r, raft_id peer)
 {
     uint32_t slot = raft_slot(r, peer);

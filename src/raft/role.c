@@ -77,9 +77,10 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
 /* Implements "If RPC request or response contains term T > currentTerm: set currentTerm = T,
  * convert to follower" (paper, Figure 2, Rules for Servers, All Servers).
  *
- * It adds a limit, because one message with the highest possible term would otherwise end all
- * elections for good.  A single peer can raise the term by at most RAFT_TERM_JUMP_MAX per election
- * timeout.  A higher term is accepted only if two different members have sent at least that term.
+ * Each election needs a new term.  If one bad message could set the highest possible term, no
+ * election could ever follow.  So a single peer can raise the term by at most RAFT_TERM_JUMP_MAX
+ * per election timeout.  A term beyond that limit is accepted only if two different members have
+ * sent at least that term.
  *
  * If the message's term is too high, the function raises this server's term as far as allowed, and
  * returns false.  The message is then ignored as if it were lost. */

@@ -47,13 +47,12 @@ enum raft_status on_compacted(struct raft *r, raft_index last)
 
 /* ---- Offering a snapshot, on the leader */
 
-/* Decides whether the follower in `slot` needs a snapshot.  "The leader must occasionally send
- * snapshots to followers that lag behind", when it "has already discarded the next log entry that
- * it needs to send" (paper §7).
+/* Decides whether the follower in `slot` needs a snapshot.  It does if the leader "has already
+ * discarded the next log entry that it needs to send" (paper §7).
  *
- * An append needs the term of the entry before its first one.  The term of the last compacted
- * entry, `log.base`, is still known.  So an append can start at base + 1, but no earlier (pitfall
- * B52 in docs/internals/TESTING.md). */
+ * An append needs the term of the entry before its first one.  The leader still knows the term of
+ * `log.base`, the last compacted entry.  So a follower whose next entry is `log.base` + 1 needs no
+ * snapshot yet (pitfall B52 in docs/internals/TESTING.md). */
 void snapshot_if_needed(struct raft *r, uint32_t slot)
 {
     struct progress *p = &r->progress[slot];
@@ -113,15 +112,16 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
 
 /* ---- Installing a snapshot */
 
-/* Returns true if a snapshot that ends at `last` may replace this server's state.  A snapshot is
- * refused in these cases:
+/* Returns true if a snapshot that ends at `last` may replace this server's state.  A server that
+ * still has its state refuses the snapshot in these cases:
  *
- *   - This server is the leader, and so already has every committed entry.
+ *   - The server is the leader, and so already has every committed entry.
  *   - The snapshot ends at or before the commit index.  Installing it would undo committed
  *     entries (pitfall B51 in docs/internals/TESTING.md).
- *   - The snapshot's term is above this server's, so no known leader can have offered it.
- *   - The snapshot ends before `log.base`.  The server no longer knows its log's term at `last`,
- *     so it cannot tell whether it must keep later entries that it has acknowledged. */
+ *   - The snapshot's term is above the server's, so no known leader can have offered it.
+ *   - The snapshot ends before `log.base`.  The entries after `last` must be kept if the log's
+ *     entry at `last` has the term `last_term`.  The server has dropped that entry, so it cannot
+ *     compare the terms. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
     /* A server that has lost its state accepts any snapshot whose last entry is at or after
@@ -136,17 +136,17 @@ static bool is_installable(const struct raft *r, raft_index last, raft_term last
 
 /* Updates the log after a snapshot that ends at the entry `last` has been installed.  This follows
  * rules 6 and 7 of the InstallSnapshot RPC (paper §7).  If the log has an entry at `last` with the
- * term `last_term`, the entries after it are kept.  Otherwise the whole log is discarded.
- * Discarded entries after `last` cannot be committed, because they follow an entry that conflicts
- * with a committed one.
+ * term `last_term`, the entries after it are kept.  Otherwise the whole log is discarded.  That
+ * loses no committed entry after `last`, because a log that differs from the snapshot at `last` has
+ * none.
  *
  * Installing a snapshot never lowers the term, and never clears the vote within a term (pitfalls B3
  * and B4 in docs/internals/TESTING.md).
  *
- * A candidate may remain a candidate, although its vote requests described its old log.  Suppose
- * that it wins.  Then its old log had every entry that was committed in earlier terms.  So any
- * entries that the snapshot added were committed by the leader of a later term.  The winner's term
- * is therefore already outdated, and the winner cannot commit anything. */
+ * A candidate need not give up its election, although the voters judge it by the log that it had
+ * before the snapshot.  If it wins term T, that old log had every entry committed before term T.
+ * Any entry that the snapshot added must then have been committed in a term after T.  In that case
+ * a majority has already left term T, and will reject the winner's entries. */
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
                               const struct raft_members *members)
 {

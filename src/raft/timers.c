@@ -7,8 +7,8 @@
  * (docs/internals/RAFT.md, "Timeouts"). */
 #include "timers.h"
 
-/* On a slow network or disk, a timeout lasts from LATENCIES_MIN to LATENCIES_MAX times the measured
- * latency. */
+/* On a slow network or disk, the timeouts are multiples of the measured latency.  These factors
+ * give the shortest and the longest timeout. */
 enum { LATENCIES_MIN = 2, LATENCIES_MAX = 4 };
 
 static raft_msec at_least(raft_msec floor_ms, raft_msec ms)
@@ -53,8 +53,9 @@ void election_timer_reset(struct raft *r, enum election_wait wait)
 
 /* Returns the time at which the election timer expires.
  *
- * The timeout grows with the measured latency, and each call uses the latest measurement.  So the
- * deadline moves later while a slow disk is still writing a vote.
+ * The timeout grows with the measured latency, and each call uses the latest measurement.  An
+ * unfinished disk write is measured by the time that it has taken so far.  So while a slow disk is
+ * still writing a vote, the deadline keeps moving later.
  *
  * The random part of the timeout grows with the latency too.  Otherwise, on a slow network,
  * candidates would time out before they heard from each other, and would keep splitting the

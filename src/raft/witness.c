@@ -62,9 +62,12 @@ void on_mark(struct raft *r, const struct raft_msg *msg)
 /* On each heartbeat, raises this witness's mark to the leader's commit index.  The mark is the
  * index and term that a candidate's log must reach to get the witness's vote.
  *
- * Every server that may be elected has the committed entries, so the higher mark only excludes a
- * server that has lost data.  The witness acknowledges no entries here, so the mark need not be
- * saved at once (rule 5 in docs/internals/WITNESS.md). */
+ * This keeps a server that has lost committed entries from being elected, for example one that
+ * returns with an old copy of its data directory.  It excludes no rightful candidate, because Raft
+ * requires a leader to have all committed entries anyway.
+ *
+ * No commit depends on this raise, so the new mark need not be saved at once (rule 5 in
+ * docs/internals/WITNESS.md). */
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg)
 {
     raise_mark(r, (struct raft_position){ msg->heartbeat.commit, msg->heartbeat.commit_term });
@@ -114,19 +117,18 @@ static raft_index stored_with(const struct raft *r, raft_index witnessed)
 /* Decides whether commits need the witness, the voter without a log (rule 4 in
  * docs/internals/WITNESS.md).  `stored` is the highest index that a majority has without the
  * witness.  `markable` is the highest index that a majority would have if the witness were counted.
+ * The entries between the two are the backlog of the other voters.
  *
- * The witness is needed at once if the other reachable voters are not a majority.  Otherwise the
- * decision depends on how fast those voters store entries.  Their speed is measured in rounds, as
- * for a new server in thesis 4.2.1.  A round ends when `stored` reaches the value that `markable`
- * had at the round's start.
+ * The witness becomes needed if the other reachable voters are not a majority, or if they have a
+ * backlog and `stored` does not advance for `timeout`.
  *
- * While the witness is not needed, any increase of `stored` also ends the round.  The witness
- * becomes needed if a round lasts longer than `timeout`.
- *
- * The witness stops being needed in two cases:
- *   - A round ends within `timeout`, so the other voters have caught up.
- *   - The other voters progress steadily, but their backlog does not shrink.  They would never
- *     catch up while the witness lets commits run ahead, so new writes must wait for them. */
+ * While the witness is needed, the other voters catch up in rounds, like a new server in thesis
+ * 4.2.1.  A round ends when they have stored the backlog that they had at its start.  At the end of
+ * a round, the witness stops being needed in two cases:
+ *   - The round took less than `timeout`.  The other voters have caught up.
+ *   - They made steady progress, but their backlog has not shrunk.  With the witness, new writes
+ *     commit faster than these voters store them, so they would never catch up.  Without the
+ *     witness, new writes wait for them. */
 static void check_need(struct raft *r, raft_index stored, raft_index markable)
 {
     struct witness_use *use = &r->witness;
@@ -161,16 +163,16 @@ void witness_send_mark(struct raft *r, uint32_t slot)
 }
 
 /* Sends each witness (a voter without a log) a "mark": the log index up to which the witness should
- * acknowledge entries.
+ * acknowledge entries.  The witness then refuses to vote for a candidate whose log ends before the
+ * mark.  There are two cases.
  *
- * A witness refuses to vote for a candidate whose log ends before the mark.  A mark beyond the end
- * of every log would therefore block all elections (rule 3 in docs/internals/WITNESS.md).  So the
- * leader marks an entry only when enough other voters have stored it that the witness's
- * acknowledgement will commit it.
+ * If the leader needs the witness to commit, it marks the newest entry that lacks only the
+ * witness's acknowledgement for a majority.  A later entry could be lost from every log in a crash,
+ * and the witness would then refuse all candidates (rule 3 in docs/internals/WITNESS.md).
  *
- * While the other voters can commit entries without the witness, the leader marks only its last
- * no-op or configuration entry, and only after that entry is committed.  Marking a committed entry
- * cannot prevent the election of a new leader.  The witness's reply proves that its disk works. */
+ * Otherwise the mark only tests that the witness's disk works.  The leader marks its last no-op or
+ * configuration entry, once that entry is committed.  Every future leader has that entry anyway, so
+ * the mark blocks no election. */
 void witness_advance(struct raft *r)
 {
     struct witness_use *use = &r->witness;
@@ -187,9 +189,9 @@ void witness_advance(struct raft *r)
         mark = markable;
     else if (r->last_noop_or_config <= r->commit)
         mark = r->last_noop_or_config;
-    /* `mark` is the log index that the witness is asked to acknowledge.  The witness has no log, so
-     * it records the message's term as the term of that entry.  Therefore send `mark` only if the
-     * entry is from the current term. */
+    /* Ask the witnesses to acknowledge the entry at index `mark`, but only if that entry is from
+     * the current term.  A witness has no log, and assumes that the entry has the term of the
+     * message.  For an older entry, the witness would record too high a term. */
     bool is_own_term = terms_at(&r->log, mark) == r->term;
     for (uint32_t i = 0; is_own_term && i < r->members.n; i++) {
         if (!slot_is_witness(r, i) || mark <= r->progress[i].marked)

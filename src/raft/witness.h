@@ -14,14 +14,17 @@ void on_mark(struct raft *r, const struct raft_msg *msg);
  * witness votes only for candidates whose log reaches the heartbeat's commit index. */
 void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg);
 
-/* Call on a witness.  A witness votes only for candidates whose log reaches a certain index and
- * term, and heartbeats raise that threshold.  This function saves a raised threshold to disk, but
- * only if RAFT_MARK_SAVE_MS have passed since the last save. */
+/* Saves a witness's `mark` to disk if it has risen, but only if RAFT_MARK_SAVE_MS have passed since
+ * the last save.  The mark is the newest log index and term that the witness knows of.  The witness
+ * votes only for candidates whose log reaches the mark. */
 void witness_save_if_due(struct raft *r);
 
 /* Call on a witness before it answers a vote request.  A witness refuses a candidate whose log ends
- * before the witness's mark, the newest log index and term that it knows of.  If the mark in memory
- * refuses this candidate but the older mark on disk would not, this function saves the mark. */
+ * before the witness's mark, the newest log index and term that it knows of.
+ *
+ * The mark on disk may be older than the mark in memory.  If the candidate's log ends between the
+ * two, the witness would refuse the candidate now, but could vote for it after a restart.  In that
+ * case, this function saves the newer mark. */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg);
 
 /* Call on a leader after each event.  Decides whether the leader needs the acknowledgement of a
@@ -29,8 +32,9 @@ void witness_on_vote(struct raft *r, const struct raft_msg *msg);
  * acknowledge. */
 void witness_advance(struct raft *r);
 
-/* Tells the witness (a voter that stores no log) in `slot` to acknowledge the log up to the index
- * `progress[slot].marked`.  Also used to resend that message after it was lost. */
+/* Sends the witness in `slot` the log index `progress[slot].marked`.  A witness is a voter that
+ * stores no entries.  It saves only that index and its term, and then replies as if it had stored
+ * all entries up to there.  Call this again if the message was lost. */
 void witness_send_mark(struct raft *r, uint32_t slot);
 
 /* Returns true if the leader is committing entries without the voter in `slot`.  The leader then

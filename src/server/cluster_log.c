@@ -54,7 +54,7 @@ struct cluster_log {
     /* The learner's progress is not logged again before this time. */
     uint64_t learner_next_log_ms;
 
-    /* When the node last had a leader, or when it started if it has had none. */
+    /* The last time at which the node had a leader.  If it has had none, the time of its start. */
     uint64_t waiting_since_ms;
     /* When the present wait for a leader was last logged, or 0 if it has not been logged yet. */
     uint64_t waiting_logged_ms;
@@ -101,10 +101,10 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
         log->node_events.on_unsent(log->node_events.arg, peer, frame);
 }
 
-/* Detects that this node has started too late to found a cluster, and then logs the command to join
- * that cluster instead.  Call when `peer` has refused this node with the message `why`.  The node
- * is too late if it is still waiting for the initial members, but `why` shows that the peer already
- * runs a cluster without it. */
+/* Call when `peer` has refused this node with the message `why`.  This node may still be waiting to
+ * found the cluster, although the other members have already founded it without this node.  If
+ * `why` shows that, this function logs the command with which the operator can make this node
+ * join. */
 static void log_late_start(struct cluster_log *log, raft_id peer, const char *why)
 {
     struct node_status status;
@@ -178,8 +178,8 @@ static bool log_leader(const struct cluster_log *log, const struct node_status *
 }
 
 /* Returns how long to wait before logging that a voter is silent, or that this node has no leader.
- * While there is no leader, a live voter sends a message in every election, so three election
- * timeouts are enough to hear from that voter. */
+ * Without a leader, a live voter may send messages only during elections.  So wait for three
+ * election timeouts, to avoid reporting a live voter as silent. */
 static uint64_t silence_limit_ms(const struct cluster_log *log)
 {
     uint64_t elections_ms = 3 * log->process->options.election.max_ms;
@@ -252,8 +252,8 @@ static void log_waiting(struct cluster_log *log, const struct node_status *statu
     if (now - log->waiting_since_ms < silence_limit_ms(log) || log->quorum_lost || logged_recently)
         return;
     count_voters(log, status, &count);
-    /* A node that has discarded a damaged state (`stateless`) waits for any one member to copy the
-     * state from, and not for a majority. */
+    /* A node that has discarded a damaged state (`stateless`) is not waiting for a majority.  It
+     * needs just one member from which it can copy the state. */
     log->quorum_lost = had_leader && !status->stateless && count.seen < count.needed;
     if (status->stateless && (!had_leader || log->waiting_logged_ms == 0))
         log_warn("waiting for another member to repair the state from",
@@ -284,10 +284,10 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
         log->process->options.storage != STORAGE_LMDB)
         return;
     count_voters(log, status, &count);
-    /* The logged advice tells the operator to start one node alone: the running node with the
-     * lowest address.  Once it has named a node, never switch to a node with a higher address.  The
-     * named node may have gone silent only because the operator has stopped it in order to follow
-     * the advice. */
+    /* The advice names the running node with the lowest address, `count.first`.  An operator who
+     * follows the advice first stops that node, and `count.first` then becomes a higher address.
+     * Naming that address would contradict the advice that the operator is following.  So log new
+     * advice only for an address below the one named before. */
     if (count.seen == count.needed || count.first[0] == '\0' ||
         (log->advised_first[0] != '\0' && strcmp(count.first, log->advised_first) >= 0))
         return;
@@ -353,9 +353,11 @@ static void log_learner(struct cluster_log *log, const struct node_status *statu
              status->applied, status->leader_commit);
 }
 
-/* Returns true if this node belongs to a new cluster, and is merely waiting for the other initial
- * members to start.  Returns false if a peer has refused this node, because then the node's flags
- * are wrong, or the cluster has already formed without it. */
+/* Returns true if this node's cluster is new, and too few of its initial members have started to
+ * elect a leader.  A member counts as missing only after this node has waited for silence_limit_ms.
+ *
+ * Returns false if a peer has refused this node.  Waiting does not help then: the node's flags are
+ * wrong, or the cluster has already formed without it. */
 static bool awaits_first_members(const struct cluster_log *log, const struct node_status *status,
                                  uint64_t now)
 {

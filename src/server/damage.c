@@ -39,9 +39,9 @@ static struct {
     char path[DATA_PATH_MAX];
     char **argv;
     char *doctor_command;
-    /* The earliest time at which the process may react to damaged data by restarting itself, in
-     * order to check its files.  Before that time, it exits instead.  UINT64_MAX forbids
-     * restarts. */
+    /* A process that finds damaged data normally restarts itself to check its files.  To prevent a
+     * loop of restarts, it exits instead if it finds the damage before this time
+     * (clock_monotonic_ms).  0 always allows a restart, and UINT64_MAX never does. */
     _Atomic uint64_t restart_from_ms;
     struct sigaction before[NSIG];
 } watch;
@@ -100,9 +100,9 @@ enum startup_check server_watch_damage(const struct process *process)
     memcpy(watch.argv + 1, process->argv, (size_t)process->argc * sizeof *watch.argv);
     watch.argv[0] = program_invocation_name;
     watch.argv[1] = server;
-    /* When the process finds damage, it normally restarts itself and checks its files at startup.
-     * If the current startup already includes that check, forbid the restart, because it would only
-     * find the same damage again. */
+    /* A process that finds damage normally restarts itself, so that its files get checked at
+     * startup.  If this startup is already checking the files, a restart would only find the same
+     * damage again.  UINT64_MAX forbids the restart. */
     watch.restart_from_ms = check == CHECK_NONE ? 0 : UINT64_MAX;
     panic_set_hook(on_panic);
     for (size_t i = 0; i < sizeof crash_signals / sizeof crash_signals[0]; i++)

@@ -19,10 +19,11 @@ enum startup_check server_watch_damage(const struct process *process);
  * Otherwise it returns. */
 void server_damage_at_start(void);
 
-/* Call this when the node begins to run.  From then on, if damaged data is found, the process
- * restarts to check its files instead of exiting.  If the process has just restarted for such a
- * check and found no damage, it still exits during the next ten seconds, to avoid a restart
- * loop. */
+/* Call this when the node begins to run.  From then on, the process reacts to damaged data by
+ * restarting and checking its files, instead of exiting.
+ *
+ * One exception prevents an endless loop of restarts.  If the process has just restarted in this
+ * way and the check found nothing, any damage in the next ten seconds makes the process exit. */
 void server_allow_restart(const struct process *process);
 
 /* Call this when a shutdown begins.  From then on, the process exits instead of restarting if it

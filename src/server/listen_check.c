@@ -81,11 +81,12 @@ static bool has_others_elsewhere(const struct options *options)
     return false;
 }
 
-/* Warns if the node listens only on a loopback address, although nodes or clients on other machines
- * are expected to connect.  `users` is "nodes" or "clients".  The mistake is easy to make on
- * Debian, whose /etc/hosts maps the machine's own name to 127.0.1.1.  There is no warning if a
- * separate listen address was given, because loopback is then intended, for example behind a
- * proxy. */
+/* Warns if other machines cannot connect because the node listens only on loopback.  That happens
+ * easily on Debian, whose /etc/hosts maps the machine's own name to 127.0.1.1.
+ *
+ * `address` is the advertised address, and `listen` is the address to listen on.  If the two
+ * differ, the operator has chosen `listen` on purpose, for example behind a proxy, so there is no
+ * warning.  `users` ("nodes" or "clients") and `kind` ("raft" or "http") go into the message. */
 static void warn_of_loopback(const char *users, const char *kind, const char *address,
                              const char *listen)
 {

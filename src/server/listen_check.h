@@ -8,9 +8,11 @@
 
 struct process;
 
-/* Waits until all of the node's addresses resolve and belong to this machine.  If the node has
- * never run with its current Raft address before, returns at once instead.  Returns false if
- * SIGTERM or SIGINT has ended the wait. */
+/* Waits until all of the node's addresses resolve and belong to this machine.  Returns false if
+ * SIGTERM or SIGINT has ended the wait.
+ *
+ * Only a node that restarts with the same --raft-addr as last time waits.  On a first start, or
+ * with a changed --raft-addr, the function returns true at once. */
 bool server_await_addresses(const struct process *process);
 
 /* Checks that all of the node's ports can be bound.  Also warns if a port listens only on a

@@ -65,25 +65,25 @@ struct event *loop_event_new(struct loop *loop, int fd, short what, enum loop_pr
 /* Converts a time from the node's clock to libevent's clock.  The node's clock keeps counting while
  * the machine is suspended, and libevent's does not.
  *
- * loop->armed_ms, the time at which the timer will fire, must be kept on libevent's clock.  On the
- * node's clock, the timer would seem due right after a suspension, although libevent fires it much
- * later. */
+ * `arm` compares each new deadline with `loop->armed_ms`, the time at which the timer will fire.
+ * Both must be on libevent's clock.  Otherwise, after a suspension, `arm` would think that the
+ * timer is about to fire and leave it alone, and the node would miss its deadline. */
 static uint64_t to_libevent_clock(uint64_t ms)
 {
     uint64_t libevent_now_us = clock_monotonic_us();
     uint64_t node_now_us = clock_boot_us();
     uint64_t converted_us = libevent_now_us + 1000 * ms - node_now_us;
-    return (converted_us + 500) / 1000; /* Round to the nearest millisecond. */
+    return (converted_us + 500) / 1000;
 }
 
 /* Makes sure that the timer fires no later than the node's next deadline.  If the deadline has
  * moved to a later time, the timer is left alone: it fires early, and is then armed again.  That is
  * cheaper than rearming it at each change, because most deadlines are postponed many times.
  *
- * If the node has asked to run again (`woken`), the timer is set a millisecond ahead, even if a
- * deadline has already passed.  A node that does a long task in pieces asks for that after each
- * piece.  The timer has priority over the clients' sockets, so if it fired at once, no client would
- * be served until the task ended. */
+ * A node that does a long task in pieces sets `woken` after each piece, to be run again.  The timer
+ * has priority over the clients' sockets.  If it fired at once each time, no client would be served
+ * until the task ended.  So while `woken` is set, the timer is armed a millisecond ahead, even if a
+ * deadline has already passed. */
 static void arm(struct loop *loop)
 {
     uint64_t now = clock_boot_ms();
@@ -107,9 +107,9 @@ static void run(struct loop *loop)
     /* libevent schedules timers from a cached time.  After a long node_run that time is old, and
      * the timer would fire early. */
     event_base_update_cache_time(loop->base);
-    /* If `timer_is_fallback` is set, the timer was armed only to make sure that node_run runs soon,
-     * and node_run has now run.  Force `arm` to reschedule the timer.  Otherwise it would wake the
-     * process needlessly after every request. */
+    /* A fallback timer only makes sure that node_run runs soon, and node_run has just run.  If the
+     * timer stayed armed, it would wake the process needlessly after every request.  `arm` never
+     * postpones an armed timer, so mark the timer as not armed. */
     if (loop->timer_is_fallback)
         loop->armed_ms = UINT64_MAX;
     arm(loop);
@@ -119,8 +119,8 @@ static void on_iteration_end(int fd, short what, void *arg)
 {
     (void)fd, (void)what;
     struct loop *loop = arg;
-    /* `woken` is set when the node has new work, and cleared when the node runs.  So if it is false
-     * here, on_timer has already done that work. */
+    /* wake() has set `woken` and scheduled this callback.  But on_timer may have run the node in
+     * the meantime, which clears `woken`.  The node need not run again then. */
     if (loop->node != NULL && loop->woken)
         run(loop);
 }
@@ -204,9 +204,10 @@ static struct event_base *new_base(void)
 
 bool loop_init(struct loop *loop)
 {
-    /* libevent replaces calloc by malloc and memset if it is given custom memory functions, so give
-     * it the standard ones.  That is faster, because glibc's calloc bypasses the thread's cache of
-     * free blocks.  It matters because evhttp allocates many zeroed blocks for each request. */
+    /* This call is an optimization.  evhttp allocates many zeroed blocks for each request, and
+     * glibc's calloc is slow because it bypasses the thread's cache of free blocks.  Once libevent
+     * has been given memory functions, even the standard ones, it uses malloc and memset instead of
+     * calloc. */
     event_set_mem_functions(malloc, realloc, free);
     memset(loop, 0, sizeof *loop);
     loop->armed_ms = UINT64_MAX;

@@ -22,9 +22,9 @@ struct loop {
     struct event_base *base;
     /* The node that this loop drives.  It is NULL before loop_start and after loop_stop. */
     struct node *node;
-    /* Calls node_run at the node's next deadline.  The timer is also a fallback for
-     * `iteration_end`, which busy peer sockets can delay.  So while `woken` is set, the timer fires
-     * within a millisecond. */
+    /* Calls node_run at the node's next deadline.  If the node has asked to run (`woken`), the
+     * timer fires within a millisecond instead, in case busy peer sockets keep the event
+     * `iteration_end` from running. */
     struct event *timer;
     /* Calls node_run after the sockets that are ready in this loop iteration have been served. */
     struct event *iteration_end;
@@ -35,8 +35,9 @@ struct loop {
     bool woken;
     /* The time (clock_monotonic_ms) at which `timer` fires, or UINT64_MAX if it is not armed. */
     uint64_t armed_ms;
-    /* True if `timer` is armed to call node_run within a millisecond, in case the event
-     * `iteration_end` has not run by then.  False if `timer` is armed for the node's deadline. */
+    /* True if `timer` was armed because the node has new work (`woken`), and false if it was armed
+     * for the node's deadline.  The event `iteration_end` normally runs the new work.  The timer is
+     * the fallback in case busy sockets delay that event by more than a millisecond. */
     bool timer_is_fallback;
 };
 

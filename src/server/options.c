@@ -276,8 +276,8 @@ static bool is_list_replaced(int argc, char **argv, const char *name)
 }
 
 /* Rejects a repeated flag that takes a list.  Normally the last value of a flag wins, but an
- * operator who writes --peers=A --peers=B means both.  If A were silently dropped, two of three
- * nodes could form a cluster without the third. */
+ * operator who writes --peers=A --peers=B means both.  Using only the last value could silently
+ * create a cluster without A. */
 static bool check_repeated_lists(int argc, char **argv, char *why)
 {
     static const char *const lists[] = { "peers",      "join",         "http-listen",
@@ -301,11 +301,13 @@ static void unset_bootstrap(struct options *out)
     out->dns_server[0] = '\0';
 }
 
-/* Returns the default number of HTTP threads: half of the processors, but at most four.  The other
- * half is left for the main thread and the threads that write to disk.
+/* Returns the default number of HTTP threads: half of the processors, which leaves the other half
+ * for the main thread and the threads that write to disk.  With one or two processors, it returns
+ * 0.
  *
- * The main thread does at least a fifth of each request's work.  So it can keep up with at most
- * four HTTP threads. */
+ * The result is at most four.  At least a fifth of each request's work runs on the main thread, and
+ * the rest on an HTTP thread.  So four busy HTTP threads already keep the main thread fully
+ * busy. */
 uint64_t options_default_http_threads(uint64_t processors)
 {
     return processors <= 2 ? 0 : MIN(processors / 2, 4);

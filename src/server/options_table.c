@@ -153,8 +153,8 @@ static bool read_url(const struct flag *flag, const char *text, void *at, char *
     return read_path(flag, text, at, why);
 }
 
-/* Reads the address of the DNS server.  It must be an IPv4 address, because a host name could not
- * be resolved without a DNS server. */
+/* Reads the address of the DNS server, such as 10.96.0.10:53.  Only IPv4 is supported.  A host name
+ * is refused, because resolving it would itself need a DNS server. */
 static bool read_dns_server(const struct flag *flag, const char *text, void *at, char *why)
 {
     char host[256], reason[ADDRESS_WHY_MAX];

@@ -99,9 +99,9 @@ static int refuse_start(const char *sentence)
     return usage_error("%s", sentence);
 }
 
-/* Prints why the node cannot start now, and returns the exit status that asks the service manager
- * to try again.  Exiting is better than waiting here, because an operator who has mistyped
- * something sees the reason at once. */
+/* Handles a startup failure that may be temporary, such as a port in use.  Prints the reason, and
+ * returns the exit status that asks the service manager to try again.  The process does not retry
+ * by itself, because the cause may also be a typo, which the operator should see at once. */
 static int postpone_start(const char *sentence)
 {
     refuse_start(sentence);
@@ -143,8 +143,8 @@ static void on_handed_over(struct op *op)
 
 /* Starts a leadership transfer, as the first step of a leader's shutdown.  The node keeps serving
  * during the transfer, so that a new leader already exists when this node begins to reject clients.
- * If the transfer takes longer than an election timeout, the node stops serving anyway, and the
- * transfer continues. */
+ * After at most one election timeout, the node stops serving even if the transfer has not
+ * finished. */
 static void hand_over(struct process *process, uint64_t timeout_ms)
 {
     static const struct member_change to_any = { .type = MEMBER_LEAD };
@@ -426,8 +426,8 @@ static int open_transport(struct process *process)
     char message[HTTP_MESSAGE_MAX];
     enum err err = transport_new(process->loop.base, &config, identity->raft_addr,
                                  &process->transport, message);
-    /* server_check_addresses could bind this address earlier in the startup, so a failure now is
-     * probably temporary. */
+    /* Earlier in the startup, server_check_addresses bound the same address successfully.  So a
+     * failure now is probably temporary. */
     return err == OK ? EXIT_STATUS_OK : postpone_start(message);
 }
 
@@ -459,8 +459,8 @@ static void on_removed(void *arg, const char *why)
         bool is_new = process->must_join || process->must_discover;
         bool is_starting =
             status.witness ? status.leader_silence_ms == UINT64_MAX : status.catching_up;
-        /* This node was removed while it was down if it was already a member before this start, and
-         * learns of its removal before it has finished starting. */
+        /* Work out whether the removal happened while this node was down.  We assume so if an
+         * existing member learns of its removal while it is still starting. */
         bool was_down = is_starting && !is_new;
         process->after_removal = was_down ? REMOVAL_REJOIN : REMOVAL_WAIT;
         log_warn("this node was removed from the cluster", "why=\"%s\"", why);

@@ -76,7 +76,7 @@ struct process {
     /* True if the data directory exists, and was last used with the same --raft-addr. */
     bool has_run_here;
     /* The raft address in the data directory, or --raft-addr if the directory is still to be
-     * created.  It is "" after `holdfast recover`. */
+     * created.  `holdfast recover` stores "", which lets the node start at any address. */
     char stored_raft_addr[ADDRESS_MAX + 1];
     /* True if the node may start with a --raft-addr that differs from `stored_raft_addr`.  That
      * requires --join or --discover, with which the operator confirms that the node has really

@@ -30,9 +30,9 @@ bool server_check_protections(const struct options *options, const struct statem
      * is protected without the --auth flag. */
     bool state_requires_auth = statemachine_auth_enabled(sm);
     bool lacks_auth = (missing & PROTECTED_BY_AUTH) != 0 && !state_requires_auth;
-    /* Without TLS, anyone who can reach the raft port can fetch the whole state.  So this node must
-     * use peer TLS if the data requires authentication and comes from a cluster that used peer
-     * TLS. */
+    /* Without peer TLS, anyone who can reach the raft port can fetch the whole state, and so bypass
+     * authentication.  If the data requires authentication, a node must therefore not drop the peer
+     * TLS that its cluster has used so far. */
     bool lacks_peer_tls =
         (had_auth_flag || state_requires_auth) && (missing & PROTECTED_BY_PEER_TLS) != 0;
     if (options->insecure || !(lacks_auth || lacks_peer_tls))

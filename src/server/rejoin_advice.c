@@ -135,8 +135,8 @@ void server_advise_joining(const struct process *process)
 {
     char others[PEER_LIST_MAX];
     if (process->options.peers.n == 0 || process->must_discover)
-        /* There is no cluster to fetch data from.  Either the node has no peers, or it found them
-         * with --discover and they have no data either. */
+        /* There is no cluster to fetch data from.  Either the node has no peers, or --discover has
+         * found only peers that have no data. */
         return;
     list_others(process, others);
     log_command("if this node was a member, and the others have a leader, run this to fetch the "
@@ -150,10 +150,10 @@ void server_advise_on_first_start(const struct process *process, const char *fir
     bool is_first = strcmp(first, process->options.raft_addr) == 0;
     snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
              process->config.identity.cluster);
-    /* If this node has data from a backup, the suggested command begins with an extra step.  On the
-     * node at `first`, which will start the cluster alone, the step recovers the data into a
-     * cluster of one.  On any other node, it moves the data aside.  An empty directory needs no
-     * such step, because the next start recreates it. */
+    /* The suggested command makes the node at `first` start a cluster alone, and makes every other
+     * node join it.  If the nodes were restored from a backup, their data must be dealt with
+     * beforehand.  The node at `first` runs `recover`, which turns its data into a cluster of one.
+     * Every other node moves its data aside. */
     if (restored)
         before = is_first ? server_tool_command(recover, process->path)
                           : server_aside_command(process->path);

@@ -59,10 +59,12 @@ static void apply(struct process *process)
     admission_set_limits(process->admission, &admission);
 }
 
-/* Copies each changed option that needs no restart (OPTION_LIVE) from `fresh` to the process, and
- * lists the names of all changed options in `out`.  Options for creating or joining a cluster are
- * skipped, because the startup code may have changed their values.  For example, --discover
- * overwrites --join. */
+/* Compares the newly read options, `fresh`, with those of the process, and lists the names of the
+ * changed options in `out`.  Copies the changed options that need no restart (OPTION_LIVE).
+ *
+ * Options for creating or joining a cluster are not compared.  The startup code may have
+ * overwritten them (--discover sets --join), so they could differ although the user has changed
+ * nothing. */
 static void copy_live_options(struct process *process, const struct options *fresh,
                               struct reloaded *out)
 {

@@ -10,8 +10,8 @@
  * is not set.  A notification is lost if the socket is full.  So call systemd_ready and
  * systemd_status repeatedly while they apply: they send only what has not been delivered yet. */
 
-/* Reports READY=1 to systemd.  `systemctl start` waits for this report, so a rolling restart moves
- * on to the next member only afterwards. */
+/* Reports READY=1 to systemd.  `systemctl start` blocks until this report arrives.  That keeps a
+ * rolling restart from stopping the next member before this node is ready. */
 void systemd_ready(void);
 /* Sets the line of text that `systemctl status` shows. */
 void systemd_status(const char *text);
@@ -22,9 +22,9 @@ void systemd_stopping(uint64_t within_ms);
  * several times a second, from any thread. */
 void systemd_watchdog(uint64_t now_ms);
 
-/* Call this before a loop that polls waiting_sleep_or_stop while the event loop is not running. The
- * function blocks SIGTERM and SIGINT until waiting_end, so that waiting_sleep_or_stop can detect
- * them. It also makes the process ignore SIGHUP. */
+/* Prepares for waiting with waiting_sleep_or_stop, at a time when the event loop is not running.
+ * Blocks SIGTERM and SIGINT until waiting_end, so that they stay pending for waiting_sleep_or_stop
+ * to detect.  Also makes the process ignore SIGHUP. */
 void waiting_begin(void);
 /* Feeds systemd's watchdog, and sleeps for up to a second.  Returns true if SIGTERM or SIGINT has
  * arrived. */

@@ -10,15 +10,15 @@
  * A transaction is checked at each put, and is rolled back if the put does not fit.  Other commands
  * cannot be rolled back, so they are checked before they begin.
  *
- * A delete has no charge, because the put that created the key was also charged for its deletion.
- * But emptying a full store needs two kinds of small write:
+ * Clients must be able to empty a full store.  A delete has no charge, because the put that created
+ * the key was also charged for its deletion.  But removing data can involve a small write:
  *
- *   - storing the result of a delete that has an idempotency key;
- *   - creating the key that marks a job in a queue as taken by a worker (a "claim").
+ *   - A delete that has an idempotency key stores its result.
+ *   - A worker that takes a job from a queue may create a key to mark it as taken (a "claim").
  *
- * These writes may exceed the limits by a margin, called the overdraft.  The overdraft is never
- * larger than the space that the members keep in reserve, because a member whose file is really
- * full could not apply any delete. */
+ * These writes may exceed the limits by a margin, called the overdraft.  The overdraft stays within
+ * the space that the members keep in reserve.  Otherwise these writes could fill a member's file
+ * completely, and that member could no longer apply even a delete. */
 #include "charges.h"
 
 #include "idempotency.h"
@@ -40,30 +40,31 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    /* The result of a request with an idempotency key is stored for retries.  To store it, the
-     * state may grow by this many bytes beyond the charge limit (the cluster's limit on disk
-     * space).  The space comes out of the pages that every member reserves
-     * (STATE_RESERVE_PAGES). */
+    /* The result of a request with an idempotency key is stored for retries, even if the cluster
+     * has reached its limit on disk space.  Storing the result may exceed that limit by this many
+     * bytes.  Every member keeps pages in reserve for this (STATE_RESERVE_PAGES). */
     RESULT_OVERDRAFT_BYTES = 512 * 1024,
-    /* Like RESULT_OVERDRAFT_BYTES, but for a command that changes keys: storing its result for
-     * retries may exceed the cluster's limit on disk space by this much.  This allowance is the
-     * larger of the two, so that requests that change nothing cannot use up the space that deletes
-     * need. */
+    /* Replaces RESULT_OVERDRAFT_BYTES for a command that changes keys, which in a full store
+     * usually means a delete.  This margin is larger.  So if requests that change nothing have used
+     * up the smaller margin, there is still room for the result of a delete. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
     /* A delete with an idempotency key must store its result for retries, even on a full disk.  So
-     * each member reserves the space of one result per live key, up to this total.  That is enough
-     * for tens of thousands of results, in case clients never confirm that they have received
-     * them. */
+     * each member reserves the space of one result per live key, up to this total.  The total has
+     * room for tens of thousands of results.  That many can pile up, because a result stays until
+     * it expires unless the client confirms that it has received the result. */
     RESULT_RESERVE_BYTES_MAX = 6 * 1024 * 1024,
     /* A worker that takes a job from a queue (KV_POP) may create a key that marks the job as taken.
-     * This must work in a full store, so that key may exceed the quota by this many bytes.  It may
-     * exceed the cluster's limit on disk space by this many bytes plus delete_overdraft(). */
+     * Workers must be able to drain a queue even in a full store.  So creating this key is allowed
+     * to exceed the quota by this many bytes.  It is allowed to exceed the cluster's limit on disk
+     * space by this many bytes too, on top of the allowance that deletes get (delete_overdraft). */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
-    /* A write with an idempotency key has its result stored for retries.  While all stored results
-     * together are within this size, a result is stored regardless of the cluster's limit on disk
-     * space (the charge limit).  This matters because the limit can fall far below the space
-     * already used, for example when a member with a full disk becomes necessary for a majority. */
+    /* A write with an idempotency key has its result stored for retries.  Up to this total size,
+     * results are stored without checking the cluster's limit on disk space (the charge limit).
+     *
+     * The limit can fall far below the space already used, for example when a member with a full
+     * disk becomes necessary for a majority.  Without this allowance, every write with an
+     * idempotency key would then be refused, even a delete. */
     RESULTS_ALWAYS_STORED_BYTES = 256 * 1024,
 };
 
@@ -95,8 +96,10 @@ static uint64_t rows_charge(const struct command *command)
 }
 
 /* Returns an estimate of how much the command adds to the state.  Assumes that each put creates a
- * new key, and that all branches of a transaction run.  It does not count the key with which a
- * KV_POP marks a queue item as taken, because that key may exceed the space limits anyway. */
+ * new key, and that all branches of a transaction run.
+ *
+ * A KV_POP can create a key that marks a queue item as taken.  The estimate leaves that key out,
+ * because it has its own allowance beyond the space limits (CLAIM_OVERDRAFT_BYTES). */
 static struct growth growth_of(const struct command *command)
 {
     struct growth all = { .charge = rows_charge(command) };
@@ -142,12 +145,12 @@ static bool has_branch_that_only_deletes(const struct command *command)
     return deletes && !puts;
 }
 
-/* Returns the command's expected charge, which is the disk space that is counted for it.  When the
- * cluster is full, the leader refuses every command whose expected charge is above 0.  So this
- * function returns 0 for two kinds of command that must still get through:
- *   - a retry that only returns a stored result;
- *   - a transaction with a branch that only deletes, such as "delete the key if it exists,
- *     else create it". */
+/* Returns the disk space that the command is expected to need (its *charge*).  When the cluster is
+ * full, the leader refuses every command whose expected charge is above 0.  Two kinds of command
+ * may need no space although they contain puts, so they get 0:
+ *   - A retry only returns the stored result of its first attempt.
+ *   - A transaction such as "if the key exists, delete it, else create it" may take the branch
+ *     that only deletes.  If it takes the other branch, the put is checked when it is applied. */
 uint64_t statemachine_expected_charge(const struct statemachine *sm, const struct command *command)
 {
     if (statemachine_has_result(sm, command->as, command->idempotency.key) ||
@@ -178,12 +181,13 @@ static uint64_t result_reserve(uint64_t keys)
     return min_u64(keys * result_charge(result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
 }
 
-/* Deletes must work even at the limit on disk space (`charge_limit`), but a command with an
- * idempotency key needs space to store its result.  Returns by how many bytes a command that
- * changes keys may exceed the limit for that purpose.
+/* Returns by how many bytes a command that changes keys may exceed the limit on disk space
+ * (`charge_limit`) to store its result.  Deletes must work even at that limit, but a delete with an
+ * idempotency key has to store its result for retries.
  *
- * The allowance depends on the number of keys before the current log entry, so it does not shrink
- * while the entry deletes keys. */
+ * Clients may delete the keys one by one, so the allowance grows with the number of keys.  It uses
+ * the number from before the current log entry, so that it does not shrink while the entry deletes
+ * keys. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
     return DELETE_OVERDRAFT_BYTES + result_reserve(sm->applied_keys);
@@ -196,8 +200,9 @@ static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uin
     uint64_t total = sm->mvcc.charged + charge;
     if (charge == 0 || excess(total, sm->charge_limit) <= overdraft)
         return OK;
-    /* Record how many bytes of disk space the log entry has needed so far.  The leader will try to
-     * raise `charge_limit`, the limit on the bytes written, by that much. */
+    /* The write does not fit.  Record the disk space that its log entry needs at least: the charges
+     * of the entry's earlier operations, plus `charge`.  The leader will try to find that much
+     * space, and then propose the write again. */
     sm->needed_bytes = total - sm->applied_charged;
     return ERR_NO_SPACE;
 }
@@ -241,9 +246,10 @@ static enum err check_result(struct statemachine *sm, size_t size, uint64_t over
 /* Checks, before a command runs, that there is space to store its result under its idempotency key.
  * Checking only afterwards could force a node to roll back the delete of a million keys.
  *
- * The check assumes that the command will change keys.  The result of such a command may exceed the
- * limit on disk space by an extra margin (delete_overdraft).  If the command changes nothing after
- * all, charges_end checks again with a smaller margin. */
+ * A stored result may exceed the limit on disk space by a margin.  Commands that change keys get a
+ * larger margin (delete_overdraft), so that deletes work in a full store.  It is not known yet
+ * whether this command will change keys, so this check uses the larger margin.  If the command
+ * changes nothing, charges_end checks again with the smaller one. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes)
 {
     if (!idempotency_can_store(sm, value_bytes))

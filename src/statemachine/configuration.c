@@ -95,9 +95,9 @@ static struct slice put_row(struct statemachine *sm, const char *row, raft_index
     return slice_of(text, (size_t)size);
 }
 
-/* Updates the checksum of the cluster configuration.  That checksum is part of the digest by which
- * nodes compare their states.  It is 0 if the configuration did not come from a log entry, but was
- * set up locally when this node started. */
+/* Updates the checksum of the cluster configuration, which is part of the digest by which nodes
+ * compare their states.  Only a configuration that came from a log entry counts.  For one that this
+ * node set up locally at its start, the checksum is 0. */
 static void update_checksum(struct statemachine *sm, struct slice row)
 {
     uint16_t version = sm->configuration.members.version;

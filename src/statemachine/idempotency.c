@@ -89,8 +89,9 @@ RB_GENERATE_INTERNAL(results_by_end, saved_result, by_end, compare_ends, OWN)
 
 /* ---- the clock by which stored results expire */
 
-/* Returns the time of `entry` on the clock by which stored results expire.  Only time stamps of the
- * same term are compared, because the wall clocks of two leaders may differ. */
+/* Returns the time on the expiry clock as of `entry`.  The clock advances by the time from its own
+ * stamp, `stamp_ms`, to the entry's stamp.  It does not advance if the term has changed, because
+ * the two stamps may then come from different leaders' wall clocks. */
 static uint64_t time_at(const struct saved_results *all, const struct record *entry)
 {
     const struct idempotency_clock *clock = &all->clock;
@@ -105,9 +106,11 @@ static struct slice clock_row(const struct saved_results *all,
     return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
-/* Stored results expire by a replicated clock.  This function sets that clock to `now_ms`, but
- * within one Raft term at most once a second.  When the leader changes, the clock loses the time
- * since its last update.  That is harmless, because results are then only kept a little longer. */
+/* Advances the replicated clock by which stored results expire to `now_ms`.  The clock is updated
+ * when the term has changed, and otherwise at most once a second.
+ *
+ * The time between a term's last update and the next term's first update is never counted.  That is
+ * harmless, because results are then only kept a little longer. */
 static void tick(struct statemachine *sm, const struct record *entry, uint64_t now_ms)
 {
     struct saved_results *all = sm->saved_results;
@@ -200,9 +203,9 @@ static void store(struct statemachine *sm, struct saved_result *saved_result)
     keep(sm->saved_results, saved_result);
 }
 
-/* Deletes the stored result of a write with an idempotency key.  Clients usually report that they
- * no longer need a result before the next flush.  The row is then just removed from the write
- * buffer, and never reaches the disk. */
+/* Deletes the stored result of a write with an idempotency key.  This usually costs no disk write:
+ * most clients release a result so soon that its row is still in the write buffer, and is simply
+ * removed from there. */
 static void drop(struct statemachine *sm, struct saved_result *saved_result)
 {
     tables_replace(&sm->mvcc.tables, TABLE_IDEMPOTENCY, key_of(saved_result),
@@ -287,8 +290,8 @@ static void remember(struct statemachine *sm, const struct command_result *resul
     const struct idempotency *idempotency = &sm->idempotency;
     struct saved_result *old = find(sm->saved_results, sm->idempotency_owner, idempotency->key);
     struct saved_result *new;
-    /* This write is a retry, so its result is already stored.  But the retry may ask to keep the
-     * result for longer. */
+    /* A replayed write is a retry whose result is already stored.  Store the result again only if
+     * the retry asks to keep it for longer. */
     if (result->replayed) {
         struct idempotency_row row = row_of(old);
         if (row.window_ms >= idempotency->window_ms)

@@ -207,10 +207,9 @@ static enum err append(struct statemachine *sm, struct slice changes, uint64_t t
         if (more && next.revision == change.revision)
             continue;
         mvcc_commit(&sm->mvcc);
-        /* A revision of etcd may consist only of deletes of keys that were never imported.  Such a
-         * revision changes nothing in this store, so the store's revision has not advanced.  Jump
-         * to etcd's revision number.  The jump also clears `import.is_exact`, which says that the
-         * keys are known to equal etcd's. */
+        /* If etcd's revision only deleted keys that this store does not have, the commit changed
+         * nothing, and the store's revision did not advance.  The revision must keep up with
+         * etcd's, so raise it with compact_all.  That call also discards the older history. */
         if (sm->mvcc.revision != change.revision)
             compact_all(sm, change.revision, time_ms);
     }
@@ -246,9 +245,10 @@ static enum err check(const struct statemachine *sm, const struct import_step *s
     if ((adds || action == IMPORT_FINISH) &&
         statemachine_count_leases(sm, &(uint64_t){ 0 }) > LEASES_MAX)
         return ERR_TOO_LARGE;
-    /* Each change within a revision has its own number, the sub-revision.  Fail if this import step
-     * could run out of those numbers.  Each imported key may use two: one to delete its old
-     * version, and one to store the new version. */
+    /* Each imported change gets the next 32-bit sub-revision number, starting at FIRST_SUB (2^31).
+     * That leaves 2^31 numbers, so FIRST_SUB is also the limit for `subs_used`.  Refuse the step if
+     * it could reach that limit.  Each key may use two numbers: one to delete its old version, and
+     * one to store the new version. */
     enum { SUBS_PER_STEP_MAX = 2 * IMPORT_ITEMS_MAX };
     return sm->import.subs_used + SUBS_PER_STEP_MAX >= FIRST_SUB ? ERR_TOO_LARGE : OK;
 }

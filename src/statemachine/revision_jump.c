@@ -36,9 +36,11 @@ static const char AWAITED_ROW[] = "awaits_jump";
 
 /* ---- choosing the new revision */
 
-/* Converts a wall-clock time to a revision so high that no cluster can have reached it by that
- * time.  The time is capped so that the multiplication cannot overflow.  A capped time still gives
- * a result above JUMP_REVISION_MAX, which jump_target rejects as too high. */
+/* Returns the revision that a cluster would have at `time_ms` if it had made REVISIONS_PER_MS
+ * revisions in every millisecond since EPOCH_MS.  No real cluster is that fast.
+ *
+ * The cap only keeps the multiplication from overflowing.  A capped result is still above
+ * JUMP_REVISION_MAX, so jump_target rejects it. */
 static uint64_t revision_clock(uint64_t time_ms)
 {
     return REVISIONS_PER_MS * min_u64(excess(time_ms, EPOCH_MS), JUMP_REVISION_MAX);
@@ -46,10 +48,11 @@ static uint64_t revision_clock(uint64_t time_ms)
 
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 {
-    /* The new revision is derived from the current time, by revision_clock.  But the old cluster's
-     * last revision may already have been higher than revision_clock gave at that time, for example
-     * after an earlier restore with --min-revision.  Add that difference (`lead`) to the new
-     * revision too. */
+    /* revision_clock turns a time into a revision that a cluster has normally not reached by that
+     * time.  But the old cluster may have been ahead of this clock, for example after a restore
+     * with --min-revision.  `lead` is how far ahead it was at its last known revision.  The new
+     * cluster starts that far ahead of the clock too, so that it does not reuse the old cluster's
+     * revisions. */
     uint64_t then = revision_clock(jump->latest.time_ms);
     uint64_t lead = excess(jump->latest.revision, then);
     uint64_t target = revision_clock(jump->now_ms) + lead + 1;
@@ -76,8 +79,9 @@ void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms
     /* Clear the limit on how much may be written.  The limit was computed from the free disk space
      * of the old cluster, before the restore or recovery. */
     sm->charge_limit = CHARGE_LIMIT_UNSET;
-    /* This state was restored or recovered from an older cluster, which may have renewed leases
-     * after the state was saved.  So give every lease its full time to live again. */
+    /* The old cluster may have renewed a lease after this state was saved, and the lease's client
+     * still relies on that renewal.  So that no lease ends early, give each its full time to live
+     * again. */
     leases_forget_silence(sm);
     sm->awaits_jump = false;
     sm->urgent = true;

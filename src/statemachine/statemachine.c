@@ -47,17 +47,18 @@ static const char *const divergence_names[] = {
 /* The `meta` rows "keys" and "digest" hold the key count and the checksum of the state as of the
  * last fully applied entry.
  *
- * A flush may happen while the next entry is only partly applied.  The flushed tables then include
- * some of that entry's changes, and no longer match these two rows.  So that flush also writes
- * three rows named "unfinished_...": the number of those changes, and the actual key count and
- * checksum. */
+ * A flush may happen in the middle of an entry.  The tables on disk then hold some of that entry's
+ * changes, and no longer match these two rows.  Such a flush writes three more rows, named
+ * "unfinished_...".  They hold the number of changes that the entry has made so far, and the key
+ * count and the checksum of the tables on disk. */
 static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
 static const char CHANGES_ROW[] = "unfinished_changes";
 /* This row is absent until a client has reported a verified backup. */
 static const char BACKUP_ROW[] = "last_backup_ms";
 static const char PUTS_ROW[] = "puts_digest";
-/* This row records whether the node requires client authentication and TLS between peers (enum
- * recorded_protection).  It is absent if neither has ever been required. */
+/* This row holds the security settings of the node that last flushed the state: whether it required
+ * client authentication, and TLS between peers (enum recorded_protection).  A missing row means
+ * that it required neither. */
 static const char PROTECTIONS_ROW[] = "protections";
 
 #define AT(member) offsetof(struct statemachine, member)
@@ -100,9 +101,10 @@ static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys
     return err;
 }
 
-/* The last flush may have happened while a log entry was only partly applied.  If so, this loads
- * the number of changes that the entry had made, and the key count and checksum that include those
- * changes.  The next call of statemachine_apply_part rolls the changes back. */
+/* The last flush may have happened in the middle of a log entry.  The stored tables then contain
+ * some of that entry's changes, which the next call of statemachine_apply_part must roll back.
+ * This function loads the starting point for that rollback: the number of those changes, and the
+ * key count and checksum of the tables as they are stored. */
 static enum err load_unfinished(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -253,11 +255,13 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
         err = loaders[i](sm);
     sm->durable_charges = charges_now(sm);
     tables_end_read(&sm->mvcc.tables);
-    /* Recompute the checksum `meta_digest` from the loaded counters and configuration.  In two
-     * cases the result would be wrong, so keep the stored checksum instead:
+    /* `sm->meta_digest` now holds the stored checksum of the counters and the configuration.
+     * Recompute it, so that it describes the values that were really loaded.  In two cases the
+     * stored checksum must stay:
      *   - The state was flushed in the middle of a log entry.  The counters then include part of
      *     that entry, but the checksum must cover only complete entries.
-     *   - The state was restored from a backup, which has removed the configuration. */
+     *   - The state was just restored from a backup.  The restored state has no configuration, but
+     *     its digest must still equal the backup's. */
     bool is_restored = sm->configuration_index == 0 && sm->applied != 0;
     if (sm->mvcc.unfinished_changes == 0 && !is_restored)
         sm->meta_digest = meta_digest_of(sm);
@@ -348,10 +352,11 @@ uint64_t statemachine_swept(const struct statemachine *sm)
     return sm->mvcc.swept;
 }
 
-/* `mvcc.swept` is the revision up to which compacted versions have been deleted, and
- * `durable_swept` is its value at the last flush.  If there was nothing to delete, `mvcc.swept`
- * advances without causing a flush, so `durable_swept` lags behind.  So if no changes are buffered
- * and no flush is running, return `mvcc.swept`: all deletes are on disk then. */
+/* Returns the revision up to which compacted versions have been deleted on disk.
+ *
+ * `durable_swept` is updated only by a flush.  But `mvcc.swept` also advances over revisions that
+ * have nothing to delete, and no flush follows then.  If nothing is buffered or being flushed,
+ * every delete is on disk, and `mvcc.swept` is the more recent answer. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm)
 {
     bool is_all_flushed = sm->mvcc.tables.open.n == 0 && !sm->is_flushing;
@@ -381,9 +386,10 @@ bool statemachine_unsaved(const struct statemachine *sm)
 
 bool statemachine_urgent(const struct statemachine *sm)
 {
-    /* Reads waste time skipping the deleted keys in the write buffer.  The limit on a transaction's
-     * reads (PROGRAM_READ_MAX) does not count that time, so it cannot bound it.  A flush removes
-     * the deleted keys, so ask for a flush once the wasted time exceeds a tenth of the limit. */
+    /* Reads waste time skipping the deleted keys in the write buffer.  That time does not count
+     * against a transaction's limit (PROGRAM_READ_MAX), so it could grow without bound.  A flush
+     * removes the deleted keys, so ask for one when the wasted time exceeds a tenth of that
+     * limit. */
     enum { WASTED_WORK_MAX = PROGRAM_READ_MAX / 10 };
     return sm->divergence_unsaved || sm->urgent || sm->mvcc.wasted_work > WASTED_WORK_MAX;
 }
@@ -441,8 +447,8 @@ void statemachine_flushed(struct statemachine *sm, struct state_job *job)
      * rows in the store, and their copies in the write buffer are freed below. */
     ASSERT(!sm->mvcc.tables.store_reading);
     buffer_clear(&sm->mvcc.tables.sealed);
-    /* Drop the cache of key ranges in which all keys are deleted.  It helped scans to skip those
-     * keys, but the flush has now removed them from the store. */
+    /* Scans remember long runs of tombstones in the write buffer (gaps), in order to jump over
+     * them.  The flushed tombstones are gone now, so drop that cache. */
     tables_forget_gaps(&sm->mvcc.tables);
     free(sm->job.changes);
     sm->job.changes = NULL;

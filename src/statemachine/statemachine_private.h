@@ -79,12 +79,12 @@ struct import_state {
     /* The sum of import_digest over all keys.  The import tool compares it with the same sum over
      * etcd's keys. */
     uint64_t digest;
-    /* The last revision at which the import copied only etcd's current keys, without the changes
-     * that led to them. */
+    /* An import loads etcd's keys in bulk, without their history.  This is the revision of the
+     * latest such load.  Watches must not report the loaded keys as changes of that revision. */
     uint64_t loaded_revision;
-    /* Each change that is copied from etcd needs a sub-revision (kv_position.sub), a number that is
-     * unique within the change's revision.  This field counts the sub-revisions that all imports so
-     * far have assigned. */
+    /* An import may add changes to old revisions.  Each such change needs a sub-revision
+     * (kv_position.sub) that is still unused in its revision.  All imports take these numbers from
+     * this one counter: the next sub-revision is FIRST_SUB + `subs_used`. */
     uint64_t subs_used;
     /* True if the imported keys exactly match those that etcd had at this state's current
      * revision. */
@@ -121,9 +121,9 @@ struct statemachine {
     /* The field of this name in struct restore_point.  Always 0 in a running node. */
     uint64_t unknown_ttl_ms;
     uint64_t last_backup_ms;
-    /* Whether the node uses client authentication and TLS between peers, as bits of enum
-     * recorded_protection.  `protections` holds the current settings, and `stored_protections` the
-     * settings that were last written to the store. */
+    /* The node's security settings, as bits of enum recorded_protection: one bit for the
+     * authentication of clients, and one for TLS between peers.  `protections` holds the current
+     * bits, and `stored_protections` the bits that were last written to the store. */
     uint64_t protections, stored_protections;
     struct import_state import;
     uint64_t charge_limit, quota;
@@ -136,13 +136,13 @@ struct statemachine {
     bool is_flushing;          /* True while the store writes a batch of changes to the disk. */
     raft_index sealed_applied; /* The applied index that the flush in progress makes durable. */
     raft_index durable;
-    /* The revision up to which compacted versions have been deleted (mvcc.swept).  `sealed_swept`
-     * is the value that the flush in progress is writing, and `durable_swept` is the value that the
-     * last completed flush wrote. */
+    /* Two earlier values of `mvcc.swept`, the revision up to which compacted versions have been
+     * deleted.  The flush in progress is writing `sealed_swept`.  The last completed flush wrote
+     * `durable_swept`. */
     uint64_t sealed_swept, durable_swept;
-    /* Running totals of the most disk space that writes can have used.  `sealed_charges` has the
-     * totals that the flush in progress is writing, and `durable_charges` has the totals that the
-     * last completed flush wrote. */
+    /* A write's charge is the most bytes that it can add to the state's file.  `sealed_charges` has
+     * the totals of all charges as of the flush in progress, and `durable_charges` as of the last
+     * completed flush. */
     struct charges sealed_charges, durable_charges;
     struct state_job job;
     enum state_divergence divergence;
@@ -170,16 +170,17 @@ struct statemachine {
     /* If the entry was refused for lack of disk space, this is a lower bound on the bytes that it
      * needs. */
     uint64_t needed_bytes;
-    /* The command's idempotency key, which points into the entry. */
+    /* A copy of the command's idempotency fields.  The slices in it point into the log entry. */
     struct idempotency idempotency;
     uint64_t idempotency_owner;
-    /* If the entry is a retry of a command that was already applied, a reference to that command's
-     * stored result.  It keeps the stored result alive, because `results` points into it.  NULL for
-     * any other entry. */
+    /* A retry of an already applied command gets the stored result of the first attempt, and
+     * `results` then points into that stored result.  This reference keeps the stored result from
+     * being freed.  It is NULL if the current entry is not a retry. */
     struct blob *replayed;
     struct kv_op ops[PROGRAM_OPS_MAX];
-    /* Holds the results of the entry if it is a retried write, or a command other than a
-     * transaction.  A transaction that is actually executed keeps its results in `run`. */
+    /* The buffer for the results of the entry.  A transaction does not use this buffer when it
+     * runs, because `run` has its own.  But if the entry is a retry of any command, even of a
+     * transaction, the stored results of the first attempt are decoded into this buffer. */
     struct kv_result results[PROGRAM_OPS_MAX];
 };
 

@@ -33,8 +33,9 @@ struct check {
     struct statemachine *sm;
     enum state_table table;
     uint64_t sum, keys, data_bytes, prepaid;
-    /* The total size of all changes to keys before the current row.  Each stored change has this
-     * same total in its own field `offset`.  If the two differ, a change is missing. */
+    /* A running total of the sizes of the changes in the history, up to the row being checked.
+     * Each change also stores this total, in its own field `offset`.  If the two numbers differ, a
+     * change is missing. */
     uint64_t offset;
     uint64_t time_ms; /* The time of the previous change.  The next change must not be older. */
     /* Exactly one link should point to each change: either from the next change of the same key,
@@ -46,8 +47,8 @@ struct check {
      * rows that it really has.  It ends at 0 if the table is correct. */
     uint64_t shortcuts;
     uint64_t leased_keys;
-    /* The sum of the checksums of the rows that TABLE_LEASE_KEYS should have, minus the same sum
-     * for the rows that it does have. */
+    /* Checks TABLE_LEASE_KEYS.  The checksum of each row that the table should have is added, and
+     * the checksum of each row that it really has is subtracted.  So the sum must end at 0. */
     uint64_t bindings;
 };
 
@@ -80,13 +81,15 @@ static enum err expect_binding(struct check *check, uint64_t lease, struct slice
     return err == ERR_NO_LEASE || (err == OK && found.n_keys == 0) ? ERR_CORRUPT : err;
 }
 
-/* Returns the checksum that identifies one change of `key`: the put or delete at `at` in the
- * history.  check->links adds this checksum for the change itself, and subtracts it for each link
- * to the change, so the sum must end at 0.
+/* Returns the checksum that identifies the put or delete of `key` at `at` in the history.
  *
- * Compaction may have removed a delete at or before the revision mvcc.horizon, although a later
- * change still links to that delete.  No read follows that link, so it is not an error, and the
- * function returns 0 for these deletes. */
+ * Exactly one link must point to each change, either from the key's next change or from the index
+ * of keys.  check->links adds this checksum for the change and subtracts it for the link, so the
+ * sum must end at 0.
+ *
+ * Deletes at or before the revision mvcc.horizon are left out of the sum: the function returns 0
+ * for them.  Compaction may have removed such a delete and left the link to it.  That is no error,
+ * because no read follows the link. */
 static uint64_t target_checksum(const struct check *check, struct slice key, struct kv_position at,
                                 bool is_put)
 {
@@ -157,12 +160,14 @@ static enum err check_shortcut(void *arg, struct slice key, struct slice row)
     return OK;
 }
 
-/* Each change to a key links to the key's previous change.  To verify these links, this function
- * adds a checksum of `change` to `check->links`, and subtracts the checksum of the previous change.
- * If all links are intact, the sum is 0 at the end of the whole check.
+/* Exactly one link must point to each change: from the key's next change, or from the key's index
+ * row if the change is the latest.  To verify that, `check->links` gains a checksum for each
+ * change, and loses the same checksum for each link to the change.  So the sum must end at 0.  This
+ * function adds the checksum for `change`, and subtracts the one for the previous change, to which
+ * `change` links.
  *
  * If `change` is at or before the revision `mvcc->horizon`, compaction may have deleted the
- * previous change.  Its checksum is then subtracted only if it still exists. */
+ * previous change.  The subtraction is then done only if the previous change still exists. */
 static enum err check_link(struct check *check, const struct change_row *change)
 {
     unsigned char buf[VERSION_KEY_MAX];

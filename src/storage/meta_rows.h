@@ -9,17 +9,20 @@
 #include <holdfast/raft.h>
 
 /* This row of the log's `meta` table exists only if the cluster was created by a restore or a
- * recovery, and says which of the two it was.  Unlike an ordinary cluster's id, the id of such a
- * cluster cannot be derived from the list of its initial members. */
+ * recovery, and says which of the two it was.
+ *
+ * At startup, a node normally computes the cluster id from its flags.  A restored or recovered
+ * cluster has a different id, so a node that finds this row uses the stored id instead. */
 #define META_CREATED_BY "origin"
 /* After a recovery, the row `origin` reads "recovered at <index> from cluster <id>". */
 #define META_RECOVERED_AT "recovered at "
 #define META_RECOVERED_FROM " from cluster "
 
-/* This `meta` row exists only after a restore or a recovery, and is stored in both the log and the
- * state.  It holds the id of the original cluster that the data came from.  In the log, it also
- * holds the time of the restore or recovery.  The state has the row so that backups include the
- * id. */
+/* This `meta` row exists only after a restore or a recovery.  It holds the id of the cluster that
+ * the data first came from, before any restore or recovery.
+ *
+ * The row is stored twice.  The log's copy also holds the time of the restore or recovery.  The
+ * state's copy carries the id into backups. */
 #define META_LINEAGE "lineage"
 
 /* This row exists only in the log of a witness, a member that votes but stores no data. */

@@ -10,7 +10,8 @@
 
 static void push(struct log_boot *out, raft_index first, raft_term term)
 {
-    /* The array doubles whenever its length reaches a power of two. */
+    /* The array's capacity is not stored.  Whenever the length is 0 or a power of two, grow the
+     * array enough to last until the next power of two. */
     if (powerof2(out->n_runs))
         out->runs = memory_grow(out->runs, 2 * (size_t)out->n_runs + 1, sizeof *out->runs);
     out->runs[out->n_runs++] = (struct raft_run){ first, term };

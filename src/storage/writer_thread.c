@@ -40,8 +40,9 @@ static void write_some(struct writer *writer, struct job_list *jobs)
     writer->work(writer->arg, jobs, &done);
     bool lacks_space = STAILQ_EMPTY(&done);
     if (lacks_space && job_queue_wait(&writer->submitted, QUEUE_CLOSED, RETRY_US, jobs) != 0) {
-        /* The writer is closing, so give up on the jobs that lack space.  writer_close returns
-         * them, and nothing reports them as durable. */
+        /* The writer is closing, so give up on the jobs that lack space.  Putting them on `done`
+         * does not report them as written: the event loop is waiting in writer_close, which returns
+         * them as leftovers. */
         STAILQ_CONCAT(&done, jobs);
     }
     job_queue_add_all(&writer->completed, &done);
@@ -117,8 +118,9 @@ void writer_close(struct writer *writer, struct job_list *left)
     writer_free(writer);
 }
 
-/* Points to the flag that cancels this thread's long scans of the state, or is NULL.  The pointer
- * is thread-local, so that a scan need not pass it through every call. */
+/* The long scans of the state on this thread stop when `*cancelled` becomes true.  With NULL, they
+ * cannot be cancelled.  The pointer is thread-local, so that a scan need not pass it through every
+ * call. */
 
 static _Thread_local const atomic_bool *cancelled;
 

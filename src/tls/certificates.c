@@ -112,8 +112,9 @@ static bool load_ca(SSL_CTX *context, const struct tls_files *files, bool server
          * certificates that it has issued. */
         X509_STORE_set_flags(store, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     }
-    /* Between nodes, require a server certificate from both sides.  Otherwise the holder of a
-     * client certificate from the same CA could join the cluster. */
+    /* On a link between nodes, even the connecting side must present a certificate that is valid
+     * for a TLS server.  Without this rule, anyone with a client certificate from the same CA could
+     * join the cluster. */
     if (files->is_peer_link && SSL_CTX_set_purpose(context, X509_PURPOSE_SSL_SERVER) != 1)
         return tls_reject(why, "cannot use the CA's certificate", files->ca);
     int mode = SSL_VERIFY_PEER;

@@ -200,9 +200,9 @@ SSL_CTX *cluster_key_context(const struct tls_files *files, bool server, char *w
     if (server) {
         SSL_CTX_set_psk_find_session_callback(context, on_find_session);
     } else {
-        /* The client requires a verified certificate, but trusts no CA, so only a server that knows
-         * the pre-shared key is accepted.  Otherwise a server without that key could get accepted
-         * by presenting any certificate. */
+        /* A server that knows the pre-shared key sends no certificate.  A server that lacks the key
+         * could send a certificate instead, and by default OpenSSL would accept it unchecked.  So
+         * turn verification on.  The client trusts no CA, so every certificate fails. */
         SSL_CTX_set_verify(context, SSL_VERIFY_PEER, NULL);
         SSL_CTX_set_psk_use_session_callback(context, on_use_session);
     }

@@ -11,10 +11,12 @@
  * returns false. */
 bool tls_reject(char *why, const char *begin, const char *path);
 
-/* Creates a server or client context, with the settings that are common to both kinds of
- * authentication: certificates, and a secret key that the nodes share.  A context for the port that
- * serves clients also offers HTTP/2, and may accept TLS 1.2.  On failure, returns NULL with the
- * reason in `why`. */
+/* Creates an OpenSSL context for accepting connections if `server` is true, and otherwise for
+ * opening them.  Applies only the general settings.  The caller adds the authentication, by
+ * certificates or by a shared key.
+ *
+ * If `files` is for the client port, the context also offers HTTP/2, and may accept TLS 1.2.  On
+ * failure, returns NULL with the reason in `why`. */
 SSL_CTX *context_new(const struct tls_files *files, bool server, char *why);
 
 /* Returns true if a file is configured, that is, if `path` is neither NULL nor empty. */

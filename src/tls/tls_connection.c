@@ -4,9 +4,12 @@
  *   - They use a separate TLS record and system call for each piece of output.  tls_write_now
  *     avoids that.
  *   - They close without sending close_notify, so tls_close_notify sends it.
- *   - They run an expensive handshake as soon as bytes arrive, and can report the end of the
- *     input before its last bytes.  So on accepted connections, libevent only writes.  The
- *     server reads with tls_read instead, at a time of its choice.
+ *   - They run the expensive handshake as soon as bytes arrive, so a server cannot limit the time
+ *     that it spends on handshakes.
+ *   - They can report the end of the input before they have delivered its last bytes.
+ *
+ * To avoid the last two problems, libevent only writes on accepted connections.  The server does
+ * the reading itself, with tls_read.
  *
  * Never set a read watermark on these bufferevents.  libevent would overlook input that OpenSSL has
  * already buffered, and the connection would hang. */
@@ -64,9 +67,10 @@ struct bufferevent *tls_accept(struct tls *tls, struct event_base *base)
 {
     SSL *ssl = new_connection(tls, true);
     SSL_set_accept_state(ssl);
-    /* Make SSL_read return after each record that has no application data, such as a TLS key
-     * update.  A key update costs the server as much as a request, so one call of tls_read must not
-     * process many of them. */
+    /* A TLS key update costs the server as much as a request.  By default, SSL_read keeps
+     * processing such records until it finds application data, so a client that sends many of them
+     * could hold up the event loop.  Make SSL_read return after each record that has no application
+     * data. */
     SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY);
     /* Tell libevent that the connection is already open, so that libevent leaves the handshake to
      * tls_read. */

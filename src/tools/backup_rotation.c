@@ -14,9 +14,10 @@ enum backup_fate backup_rotation_compare(struct backup_position old, struct back
 }
 
 /* A backup's name contains the time at which it was made, so the backup just made, `newest`, should
- * sort last.  If another name sorts after it, the clock was wrong for one of the two, and we cannot
- * tell for which.  So the limit `keep` applies separately to the backups that sort before `newest`
- * and to those that sort after it. */
+ * sort last.  If other names sort after it, the clock was wrong either then or now, and we cannot
+ * tell which backups are really the most recent.  With a single count, backups dated in the future
+ * could push out all the recent ones.  So the limit `keep` applies separately to the backups that
+ * sort before `newest` and to those that sort after it. */
 void backup_rotation_decide(const struct stored_backup *backups, size_t n,
                             const struct stored_backup *newest, uint64_t keep,
                             enum backup_fate *fates)

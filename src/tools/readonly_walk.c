@@ -96,10 +96,10 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
         if (err != OK)
             break;
         uint64_t base = 0;
-        /* Since the previous LMDB transaction, a running node may have dropped its oldest entries
-         * or replaced its newest ones.  So forget the term of the entry that was read last, and
-         * look up where the log begins now.  `base` is the index of the last entry that was
-         * dropped. */
+        /* A running node may have changed its log since our previous LMDB transaction.  It may have
+         * replaced the entry that we read last, so that entry's term must be read again.  It may
+         * also have dropped its oldest entries, up to the index `base`, so the scan must continue
+         * after `base`. */
         log.term = 0;
         readonly_number(walk->readonly, "base_index", &base);
         if (log.next <= base + 1) {

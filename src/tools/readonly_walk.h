@@ -29,8 +29,8 @@ struct walk {
  * previous entry, or 0 if that is not known. */
 typedef bool walk_entry_fn(void *arg, const struct readonly_entry *entry, raft_index expected,
                            raft_term term);
-/* Calls `fn` for each log entry from index `first` on.  If the node has already dropped that entry,
- * the scan starts at the oldest entry that the log should still hold. */
+/* Calls `fn` for each log entry from index `first` on.  If the log has been compacted up to `first`
+ * or further, the scan starts right after the last compacted entry. */
 MUST_CHECK enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn);
 
 /* Calls `fn` for each row of `table` whose key begins with `prefix`, in key order. */

@@ -139,10 +139,11 @@ static bool confirm(void *arg, const struct recovery *found)
 }
 
 /* For a node that cannot be recovered, prints shell commands that export its intact keys to a file,
- * and import that file again.
+ * and then import them into the restarted node.
  *
- * The commands are safe to run twice.  `set -C` keeps a second export from overwriting the file.
- * `mv` renames the file after the import, so that a second import cannot overwrite newer values. */
+ * The operator may run the commands twice by mistake.  `set -C` keeps a second export from
+ * overwriting the saved keys.  `mv` renames the file after the import, so that a second import
+ * cannot overwrite newer values. */
 static void advise_export(const char *path, const char *name)
 {
     char message[STORAGE_MESSAGE_MAX];

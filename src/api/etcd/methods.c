@@ -37,9 +37,10 @@
 /* The columns are the gRPC method, its path in the JSON gateway ("" if it has none), the request's
  * message type, the handler, the latency class, and the required authorization (enum route_needs).
  *
- * If the last column is KEYS, the handler starts before the client's identity is verified.  The
- * node verifies the identity when the handler submits its first request to the node.  So use KEYS
- * only if that first request names every key that the method touches. */
+ * With KEYS in the last column, the handler starts before the client has been checked.  The node
+ * checks the client's identity and permissions when the handler submits its first request, and only
+ * for the keys in that request.  So use KEYS only if that first request names every key that the
+ * method touches. */
 static const struct method methods[] = {
     METHOD(KV "Range", "/kv/range", range_request, range, READ, KEYS),
     METHOD(KV "RangeStream", "", range_request, range_stream, READ, KEYS),

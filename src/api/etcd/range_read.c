@@ -28,7 +28,8 @@
 #include <src/api/etcd/etcd.pb-c.h>
 #include <sys/param.h>
 
-/* The memory for sorting one range.  While memory is short, RANGE_PAGE_BYTES is used instead. */
+/* A range is sorted in batches, and one batch may take this many bytes of memory.  While memory is
+ * short, a batch is limited to RANGE_PAGE_BYTES. */
 enum { BATCH_BYTES = 4 * 1024 * 1024 };
 
 /* Sorting that misses its deadline is not reported as a timeout, because etcd's clients would retry
@@ -343,8 +344,9 @@ static void fetch_by_key(struct call *call)
 static void scan_for_batch(struct call *call);
 static void fetch_sorted(struct call *call);
 
-/* Starts to collect the next batch of a sorted response.  This scans the whole key range for the
- * next `limit` items (at most) in sort order after range->last, the item that was sent last. */
+/* Starts to collect the next batch of a sorted response.  The batch holds up to `limit` items, and
+ * continues the sort order after `range->last`, the item that was sent last.  Finding those items
+ * takes a scan of the whole key range. */
 static void begin_batch(struct call *call, uint64_t limit)
 {
     struct range_read *range = call->rpc->read;
@@ -371,12 +373,13 @@ static bool fill_page(struct range_read *range, struct kv_item *next)
     return false;
 }
 
-/* Continues to compute the size of a sorted response.  Called after each scan of the range, which
- * produces the next batch of items in sort order.
+/* Computes the size of a sorted response, in `range->bytes`.  A sorted response is built in
+ * batches, and each batch takes one scan of the whole range.  This function is called after each
+ * scan.
  *
- * The first scan has also added up the sizes of the items, but in key order.  That sum is right if
- * all items will be sent.  If the request's limit cuts some off (`range->more`), the sort order
- * decides which items remain.  The sum is then computed again from the sorted batches, and
+ * The first scan has already added up item sizes, in key order.  That sum is right if all items
+ * will be sent.  But if the request's limit cuts some off (`range->more`), the sort order decides
+ * which items are sent.  This function then starts the sum again, and adds one batch per call.
  * `range->n_sent` counts the items added so far. */
 static void measure_batch(struct call *call)
 {
@@ -414,12 +417,13 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
             sorter_add(&range->sorter, &item);
 }
 
-/* Reserves memory for the items that the sorter has collected.  Returns false if the call must fail
- * for lack of memory.
+/* Counts the items that the sorter has collected against the client's share of memory.  Returns
+ * false if the call must fail for lack of memory.
  *
- * In the middle of a scan the sorter cannot drop all its items, so if the reservation fails, the
- * sorter is shrunk to one page.  If the reservation still fails, the call may continue only if its
- * response has already begun. */
+ * If the items exceed that share, the sorter keeps only one page of them, and a later scan finds
+ * the rest.  If even that is too much, the call fails while it is still measuring the response.
+ * After measuring, the response has begun, so the call may exceed the share as long as it holds at
+ * most two pages. */
 static bool may_keep_batch(struct call *call, struct range_read *range)
 {
     if (update_reservation(call, range))

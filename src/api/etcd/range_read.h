@@ -47,8 +47,8 @@ struct range_read {
     uint64_t n, bytes;
     /* True if the request's limit has cut off further items. */
     bool more;
-    /* The revision to report in the response's header.  It is set only if the caller left the field
-     * `view` zero, and so did not fix the point in the history at which the range is read. */
+    /* The revision to report in the response's header.  The first read sets it, but only if `view`
+     * was zero.  A caller that sets `view` must choose the header's revision itself. */
     uint64_t revision;
 
     /* The current page, which holds the next `n_items` items of the response.  Read them with
@@ -63,8 +63,8 @@ struct range_read {
 
     /* ---- Fields that only range_read.c uses */
     void (*done)(struct call *call);
-    /* The buffer that `items` points into.  After range_measure_known, `items` points to the
-     * caller's bytes instead. */
+    /* The buffer that `items` points into.  If a transaction has already read the key
+     * (range_measure_known), `items` points into the transaction's result instead. */
     struct kv_page page;
     /* Holds the item that was sent last.  The next page continues after that item. */
     struct kv_page last;

@@ -4,8 +4,8 @@
  * A *part* is one message in the tree.  The parts are linked in the order in which they are
  * encoded, so a parent precedes its children.
  *
- * A *piece* is a run of encoded bytes that can be sent without reading more keys from the node.  It
- * begins where the previous piece ended, and ends before the first key that is not in memory. */
+ * The keys of a large range are fetched from the node one page at a time.  A *piece* is as much of
+ * the encoded response as can be sent before the next page must be fetched. */
 #include "response_tree.h"
 
 #include "../security/audit_line.h"
@@ -276,10 +276,11 @@ static void on_measured(struct call *call)
     struct response *response = call->rpc->state;
     struct range_read *range = response->current->range;
     bool has_more = find_unmeasured(response);
-    /* The range has just been read to measure its size.  Its first page of keys is normally kept in
-     * memory for sending.  But a transaction may have thousands of ranges.  So drop the page if too
-     * many bytes are kept already, or if more ranges follow and the client is over its share of
-     * memory. */
+    /* Measuring the range has left its first page of keys in memory.  Keeping the page saves
+     * reading it again for sending, but a transaction may have thousands of ranges.  Drop the page
+     * in either of two cases:
+     *   - The earlier ranges already keep more than RANGE_PAGE_BYTES.
+     *   - The client is over its memory limit, and more ranges have yet to be measured. */
     if (response->kept_bytes > RANGE_PAGE_BYTES || (has_more && range->over_share))
         range_drop_page(call, range);
     response->kept_bytes += range->reserved_bytes;
@@ -295,10 +296,10 @@ static void measure_current(struct call *call)
     range_measure(call, response->current->range, on_measured);
 }
 
-/* Saves the result of an etcd transaction before it is overwritten.  The result is in call->op,
- * which is reused when a range of keys is read for the response.  So this function writes the audit
- * log line now, and copies the response's items out of the result.  Returns false if the copies
- * exceed the client's memory limit. */
+/* call->op holds the result of an etcd transaction, and is about to be reused to read a range of
+ * keys for the response.  This function first does the two things that need the result: it writes
+ * the audit log line, and copies the response's items.  Returns false if the copies exceed the
+ * client's memory limit. */
 static bool save_write_result(struct call *call)
 {
     struct response *response = call->rpc->state;

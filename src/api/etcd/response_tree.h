@@ -34,15 +34,16 @@ struct response_part *response_begin(struct call *call, void *message, uint64_t 
  * which they are to be sent.  `message` is not copied. */
 struct response_part *response_add(struct call *call, struct response_part *parent,
                                    const char *field, void *message);
-/* Makes a range of keys the content of the repeated KeyValue field of `part` that is named `field`.
- * In a RangeResponse, the range also supplies `count` and `more`.
+/* Attaches a range of keys to the message `part`.  The keys are sent in the repeated KeyValue field
+ * named `field`, such as "kvs".  In a RangeResponse, the range also supplies `count` and `more`.
  *
  * Returns a zeroed struct range_read, which the caller fills in as range_read.h describes.  Its
  * items may point into the result of call->op. */
 struct range_read *response_add_range(struct call *call, struct response_part *part,
                                       const char *field);
-/* Computes the size of the response, sends the response, and ends the call.  This may finish before
- * the function returns, so do not use `call` afterwards. */
+/* Computes the size of the response, sends the response, and ends the call.  A large response is
+ * sent in later iterations of the event loop.  But a small one may be sent at once, which frees
+ * `call`.  So do not use `call` afterwards. */
 void response_send(struct call *call);
 
 #endif

@@ -55,9 +55,9 @@ void rpc_release(struct call *call, size_t bytes)
 static void free_rpc(struct call *call)
 {
     struct rpc *rpc = call->rpc;
-    /* This function can run on any thread, but the timer may be freed only on the worker's thread.
-     * The two never conflict.  A call has a timer only while it has no request pending at the node,
-     * and a call without a pending request is always freed on the worker's thread. */
+    /* Only the worker's thread may free the timer.  That is the thread we are on if a timer exists:
+     * another thread frees a call only if the call had a request pending at the node, and such a
+     * call has no timer. */
     if (rpc->timer != NULL)
         event_free(rpc->timer);
     if (rpc->clear_state != NULL)
@@ -443,9 +443,10 @@ static bool requires_leader(const char *hasleader)
 }
 
 /* Returns true if the handler for `stream` must start without waiting for the first message.
- * Clients open Watch and LeaseKeepAlive streams long before they send a message on them.  A client
- * that sets the header `hasleader` expects an error as soon as the leader is lost, even on a stream
- * that it has not used yet. */
+ *
+ * A client that sets the header `hasleader` expects an error as soon as the leader is lost, and
+ * only a running handler can send that error.  But a client may open a Watch or LeaseKeepAlive
+ * stream long before it sends the first message. */
 bool etcd_starts_early(const struct h2_stream *stream)
 {
     const char *path = grpc_header(stream, ":path");

@@ -55,7 +55,8 @@ struct rpc {
     /* True if the call's write has changed keys.  Any later error is then reported as a timeout, so
      * that the client does not conclude that the write was rejected. */
     bool applied;
-    /* While rpc_defer is pending, this timer will call `deferred`.  Otherwise it is NULL. */
+    /* The timer that rpc_defer starts in order to call `deferred`.  NULL if no such call is
+     * pending. */
     struct event *timer;
     void (*deferred)(struct call *call);
     struct arena arena; /* Allocations from this arena are freed when the call ends. */
@@ -98,14 +99,15 @@ void rpc_release(struct call *call, size_t bytes);
  * page would recurse and block the loop, unless it calls this function between the pages. */
 void rpc_defer(struct call *call, void (*next)(struct call *));
 
-/* If call->op has failed, sends the error to the client, which ends the call, and returns true.  A
- * write that returned fewer than `n_results` results also counts as failed.  Only a faulty leader
- * can return too few. */
+/* If call->op has failed, sends the error to the client, which ends the call, and returns true.
+ * `n_results` is the number of results that the caller expects from a write.  A faulty leader could
+ * return fewer, and that counts as a failure too. */
 bool rpc_failed(struct call *call, uint32_t n_results);
 
 /* Returns the revision for the header of a response whose request has not read or written any keys.
- * This is normally the node's revision.  It is 0 while the node catches up after a restart, so that
- * clients never see an outdated revision. */
+ * This is normally the node's revision.  But a node that is catching up after a restart may be
+ * behind a revision that clients have already seen.  The function then returns 0 instead of that
+ * older revision. */
 uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
 /* Like rpc_header, for a caller that knows the node's Raft term.  On a stream, rpc_header has to

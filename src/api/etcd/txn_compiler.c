@@ -150,8 +150,9 @@ static bool covers(const struct write *write, struct slice key)
                                            : slice_equal(write->op->key, key);
 }
 
-/* Returns true if the key range of `write` ends at or after the end of the range of `other`, or if
- * `other` is NULL.  `write` must not begin before `other`. */
+/* Returns true if the keys of `write` extend at least as far up as those of `other`, or if `other`
+ * is NULL.  `write` must not begin before `other`.  As an exception, a single key or an empty range
+ * that lies within `other` always gives false. */
 static bool extends_as_far(const struct write *write, const struct write *other)
 {
     const struct kv_op *op = write->op;
@@ -162,14 +163,18 @@ static bool extends_as_far(const struct write *write, const struct write *other)
     return op->end.size == 0 || !covers(other, op->end);
 }
 
-/* Returns true if one request of an etcd transaction puts a key that another of its requests puts
- * or deletes.  The function sorts the writes by their first key.  It then checks each put against
- * one earlier write of another request: the write whose key range ends last. */
+/* An etcd transaction is a list of requests.  Returns true if one of them puts a key that another
+ * one puts or deletes.
+ *
+ * The function visits the writes in the order of the keys at which they start.  A put conflicts if
+ * an earlier write of another request extends as far as the put's key.  So it is enough to check
+ * the one such write that extends furthest. */
 static bool writes_twice(struct write *writes, size_t n)
 {
-    /* furthest[0] is the write whose key range ends highest among the writes visited so far.  But a
-     * put cannot conflict with a write of its own request.  So furthest[1] is the write that ends
-     * highest among those that do not belong to the request of furthest[0]. */
+    /* Among the writes visited so far, furthest[0] is the one whose key range ends last.
+     * furthest[1] is the same, but ignores all writes from the request of furthest[0].  A put from
+     * that request is checked against furthest[1], because a request cannot conflict with
+     * itself. */
     const struct write *furthest[2] = { NULL, NULL };
     qsort(writes, n, sizeof *writes, by_key);
     for (const struct write *write = writes; write < writes + n; write++) {

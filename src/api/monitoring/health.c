@@ -42,19 +42,21 @@ struct fault {
 
 /* Returns true if `obstacle`, a reason why the node does not serve clients, makes /health fail.
  * /health tolerates the obstacle in three cases:
- *   - The obstacle is normal for this node, as on a witness.
+ *   - The node is not meant to serve clients, for example because it is a witness.
  *   - The query's `exclude` parameter names the etcd alarm that corresponds to the obstacle.
- *   - The query has `serializable`, and the node is only waiting for other members. */
+ *   - The query has `serializable`, and the obstacle is that the node must wait for other
+ *     members.  Operators restart a node that fails this check, which would not help here. */
 static bool fails_health(const struct call *call, const struct obstacle *obstacle)
 {
     return !obstacle->is_permanent && !is_excluded(call, obstacle->etcd_alarm) &&
            !(obstacle->is_waiting && call->parameters.serializable);
 }
 
-/* Returns why the node is unhealthy.  A reason from the node's status, such as a missing leader,
- * comes first, because it explains the most.  Next comes the error of the health check's test read,
- * which is in `call->op.err`.  A node without space for new data counts as unhealthy, although it
- * still serves reads. */
+/* Returns why the node is unhealthy, or a zeroed struct if it is healthy.  If there are several
+ * reasons, returns the first of these:
+ *   1. A problem in the node's status, such as a missing leader, which explains the most.
+ *   2. The error of the health check's test read, `call->op.err`.
+ *   3. A lack of space for new data, although the node still serves reads. */
 static struct fault find_fault(const struct call *call)
 {
     const struct node_status *status = &call->node;

@@ -7,8 +7,8 @@
 
 #include <sys/param.h>
 
-/* The arguments are the fields of struct metric.  `member` is the field of struct collected that
- * holds the value. */
+/* Builds one struct metric.  `member` names the field of struct collected that holds the metric's
+ * value. */
 #define ROW(section, name, metric, kind, unit, member, help)                                       \
     { section, name, metric, help, METRIC_##kind, UNIT_##unit, offsetof(struct collected, member) }
 #define ETCD_ROW(...) ROW(NULL, NULL, __VA_ARGS__)

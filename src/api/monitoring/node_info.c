@@ -223,9 +223,9 @@ static void write_waiting(struct json *out, const struct node_cluster *cluster)
  * is arriving.  "unreachable" lists the members that this node cannot connect to, and
  * "narrow_links" those that only small packets reach.
  *
- * After a restore or a recovery, a second cluster may have a member address in common with this
- * one.  Its address is then written as "newer_cluster_at" if it was made from this cluster, and
- * otherwise as "other_cluster_at". */
+ * After a restore or a recovery, this node may have met a node of a second cluster.  That node's
+ * address is written as "newer_cluster_at" if the second cluster was made from ours, and otherwise
+ * as "other_cluster_at". */
 static void write_links(struct json *out, const struct node_cluster *cluster)
 {
     bool receiving = false;
@@ -468,10 +468,12 @@ static void status_done(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* The status includes a hash of the whole state ("digest").  A client could use the hash to test
- * guesses about keys that it may not read, so only clients with the backup permission get the hash.
- * For any other client, the node fails the OP_STATUS request but still fills in its result.
- * status_done then sends the status without the hash. */
+/* Handles GET /status.  Only clients with the backup permission get the field "digest", a hash of
+ * the whole state.  Other clients could use the hash to test guesses about keys that they may not
+ * read.
+ *
+ * So the OP_STATUS request asks for that permission.  If the client lacks it, the node fails the
+ * request but still fills in the status, and status_done sends everything except the digest. */
 void info_status(struct call *call)
 {
     if (call->op.credential.kind == CREDENTIAL_TOKEN ||

@@ -27,9 +27,10 @@ void spans_begin(struct call *call)
 }
 
 /* Adds a child span for each stage of a write.  `took_us` is the duration of the whole write.  The
- * tracer expects each time as microseconds before now.  The "log" span ends now at the latest,
- * although the leader's log write may still be running if the followers alone have committed the
- * entry. */
+ * tracer expects each time as microseconds before now.
+ *
+ * The followers alone can commit an entry, so the leader may still be writing the entry to its own
+ * log.  In that case, the "log" span is cut off at the present time. */
 static void add_stages(struct tracer *tracer, const struct trace_context *of,
                        const struct write_timing *timing, uint64_t took_us)
 {

@@ -44,9 +44,11 @@ static void write_listed(struct json *out, const struct kv_op *op, const struct 
     json_bool(out, "more", result->more);
 }
 
-/* Writes the single item that a get, an append or a pop returns.  If a pop has `op->to` set, it
- * does not delete the item.  Instead it marks the item as taken, by creating a "claim" key under
- * the prefix `op->to`.  The pop's result then lists that key before the item. */
+/* Writes the single item that a get, an append or a pop returns.
+ *
+ * A pop with `op->to` set does not delete the item, but marks it as taken by creating a "claim" key
+ * under the prefix `op->to`.  `result->value` then has two entries: first the claim key, and then
+ * the item. */
 static void write_item(struct json *out, const struct kv_op *op, const struct kv_result *result)
 {
     struct slice items = result->value;

@@ -98,7 +98,8 @@ static const struct {
     { "pop", KV_POP, MEMBER_PREFIX,
       EITHER(MEMBER_PREFIX) | EITHER(MEMBER_TO) | EITHER(MEMBER_VALUE) | EXPIRY },
     { "touch", KV_TOUCH, MEMBER_KEY, EITHER(MEMBER_KEY) | CONDITIONS | BIT(MEMBER_TTL) },
-    /* "put" is an alias of "set".  It comes last, so that responses always say "set". */
+    /* "put" is an alias of "set".  It must come after "set", because batch_type_name uses the first
+     * matching row, and responses should say "set". */
     { "put", KV_SET, MEMBER_KEY, EITHER(MEMBER_KEY) | EITHER(MEMBER_VALUE) | CONDITIONS | EXPIRY },
 };
 

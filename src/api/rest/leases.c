@@ -151,9 +151,10 @@ static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_m
 static void on_renewed(struct call *call)
 {
     const struct keepalive_op *keepalive = &call->op.keepalive;
-    /* If `replayed` is set, the request was not a keepalive.  It was the retry of a lease grant
-     * that had already been applied, and on_granted has tried to renew that lease.  If the renewal
-     * failed, the error must not tell the client that nothing was applied. */
+    /* `replayed` means that the client has retried POST /leases, and on_granted has renewed the
+     * lease that the first attempt created.  If the renewal fails, the lease may still exist, so
+     * the error must not say that nothing was applied.  The exception is ERR_NO_LEASE, which shows
+     * that the lease is gone. */
     if (call->replayed && call->op.err != ERR_NO_LEASE)
         call->op.outcome = OUTCOME_UNKNOWN;
     if (!call_op_failed(call))

@@ -134,8 +134,9 @@ static void read_holder(struct call *call)
  * has stored, so that the error can name the holder. */
 static void refuse(struct call *call)
 {
-    /* This client no longer waits in the lock's queue.  So if one of the following reads is denied,
-     * there is no queue entry to clean up. */
+    /* If one of the following reads were denied, the hook `on_denied` would try to clean up this
+     * client's place in the lock's queue.  The client has already left the queue, so remove the
+     * hook. */
     call->on_denied = NULL;
     ((struct lock_request *)call->ctx)->n_oldest = 0;
     lock_queue_scan(call, keep_oldest, read_holder);
@@ -170,13 +171,13 @@ static void fail(struct call *call)
 static void await_retry(struct call *call);
 
 /* A client that waits for a lock has a key in the lock's queue.  If the client disconnects, the
- * server waits a while for it to retry.  This function runs when that wait ends, and deletes the
- * key unless a retry has written it again.  The client's lease is not revoked, because a later
- * retry may still use it to take the lock. */
+ * server keeps that key for a while, in case the client retries its request.  This function runs at
+ * the end of that time, and removes the key unless the client has retried.  It does not revoke the
+ * client's lease, because the client may still retry later with the same lease. */
 static void dequeue_unless_retried(struct call *call)
 {
-    /* await_retry waits for the client's retry with a watch on the waiter's key.  The server
-     * cancels that watch when it closes the client's old connection, which ends the wait too early.
+    /* The wait for the retry is a watch in `call->op`.  When the HTTP server closes the
+     * disconnected client's connection, it cancels that op, and this function runs too early.
      * Start the wait again, so that the client gets the full time to retry. */
     if (call->op.cancelled) {
         await_retry(call);
@@ -186,9 +187,10 @@ static void dequeue_unless_retried(struct call *call)
     call_fail_err(call, ERR_OVERLOADED, CANCELLED);
 }
 
-/* Keeps a disconnected client's place in the lock's queue for RECONNECT_MS, because the client may
- * retry with the same idempotency key.  A retry rewrites the key that represents the client in the
- * queue (waiter->key), so this function watches that key. */
+/* A client has disconnected while it waited for a lock.  It may reconnect and repeat its request,
+ * so keep its place in the lock's queue for up to RECONNECT_MS.  That place is the key
+ * `waiter->key`.  The repeated request writes this key again, so a watch on the key shows whether
+ * the client is back. */
 static void await_retry(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
@@ -261,8 +263,8 @@ static void grant_lease(struct call *call)
 }
 
 /* Continues a lock request without ?wait=, after the lock's queue has been read.  If the lock is
- * held, the request is refused before a lease is granted, so the refusal adds nothing to the Raft
- * log. */
+ * free, grants a lease for the client.  Otherwise reads who holds the lock, and refuses the
+ * request.  Checking first means that a refused request writes nothing to the Raft log. */
 static void grant_lease_if_free(struct call *call)
 {
     const struct lock_request *lock = call->ctx;
@@ -272,11 +274,11 @@ static void grant_lease_if_free(struct call *call)
         grant_lease(call);
 }
 
-/* Called if access is denied at any step of taking the lock.  The client may lack the permission to
- * clean up, so the node itself removes the key or the lease that the attempt has created.
+/* Called if access is denied at any step of taking the lock.  The attempt may already have created
+ * a key or a lease.  The client might not be allowed to remove them, so the node does that itself.
  *
- * Whichever step failed, a 403 response names write access to the lock's prefix as the missing
- * permission, because that permission covers all steps. */
+ * A 403 response always says that the client lacks write access to the lock's prefix, whichever
+ * step failed.  That access is enough for every step. */
 static void on_denied(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -357,10 +359,10 @@ static void reply_state(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Reads the value that each client in the lock's queue (`lock->oldest`) has stored, and then sends
- * the response.  Each call of this function starts one read, and is called again as that read's
- * callback.  A single list request with values would be simpler, but would also read unrelated data
- * under the lock's prefix. */
+/* Reads the stored value of each client in the lock's queue (`lock->oldest`), and then sends the
+ * response.  The values are read one at a time, with this function as the callback of each read.  A
+ * single list request with values would be simpler, but would also read unrelated data under the
+ * lock's prefix. */
 static void read_values(struct call *call)
 {
     struct lock_request *lock = call->ctx;

@@ -35,12 +35,12 @@ static void rank(struct tally_ranking *ranking, struct slice name, struct tally_
     rows[at] = (struct tally_row){ blob_copy(name), sum, score };
 }
 
-/* Call before adding a key that shares a prefix of `size` bytes with the previous key.  The longer
- * prefixes on the stack can get no more keys, so this function pops them and enters them in the
- * rankings.
+/* `tally->stack` holds prefixes of the previous key.  The next key shares only a prefix of `size`
+ * bytes with that key.  Keys arrive in sorted order, so the longer prefixes will get no more keys.
+ * This function pops them, and ranks them by their final sums.
  *
- * Returns the value that `tally->total` had before the first key with the shared prefix.  The
- * caller needs that value if the shared prefix is not on the stack yet. */
+ * Returns the running total (`tally->total`) from just before the first key that has the shared
+ * prefix.  If the caller pushes the shared prefix, this is the prefix's `before`. */
 static struct tally_sum close_prefixes(struct prefix_tally *tally, size_t size)
 {
     struct tally_sum before = tally->before_last;

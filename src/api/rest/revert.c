@@ -75,10 +75,10 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     json_init_object(&out);
     json_u64(&out, "revision", call->op.write.result->revision);
     json_u64(&out, "to", result->reverted_to);
-    /* `time_ms` is the time of the revision that this request resolved, `op.as_of`.  Report it only
-     * if that is the revision that was restored.  In a retry it may not be: the retry gets the
-     * stored result of the first attempt, but a relative time such as "15m" now resolves to a later
-     * revision. */
+    /* `time_ms` is the time of the revision `op.as_of`, which is normally the revision that was
+     * restored.  The two can differ if this request is a retry.  The retry returns the stored
+     * result of the first attempt, but "15m" ago now means a later revision.  In that case
+     * `time_ms` would be the wrong time, so leave it out. */
     if (result->reverted_to == reverting->op.as_of)
         reply_write_time(&out, "time", reverting->time_ms);
     json_u64(&out, "put", result->put);

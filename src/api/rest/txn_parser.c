@@ -104,8 +104,9 @@ static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_rel
     op->relation = relation;
     op->value = value->text;
     op->number = aspect == ASPECT_NUMBER ? (uint64_t)value->integer : value->count;
-    /* A comparison on a prefix normally holds if no key has the prefix.  A comparison of the number
-     * of keys is the exception: it must be evaluated with a count of 0. */
+    /* If a prefix has no keys, a comparison such as "all values equal x" is trivially true
+     * (`holds_if_empty`).  But "the count is above 5" must be false then, so a count is always
+     * compared, even if it is 0. */
     if (aspect == ASPECT_COUNT)
         op->holds_if_empty = false;
     return true;

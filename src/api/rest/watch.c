@@ -37,11 +37,12 @@ static const char LIST_AGAIN[] = "list the keys again, and watch from that list'
 
 /* What a watch sends next. */
 enum stage {
-    STAGE_CHANGES,    /* The stream sends changes as they happen. */
-    STAGE_KEYS,       /* With ?initial, the stream first sends the existing keys, page by page. */
-    STAGE_SYNCED,     /* After the last existing key, the stream sends the line "synced". */
-    STAGE_POLL_PARTS, /* A long poll sends the remaining parts of a large revision. */
-    STAGE_POLL_SENT   /* The long poll has sent the last part, and only has to end the response. */
+    STAGE_CHANGES, /* The stream sends changes as they happen. */
+    STAGE_KEYS,    /* With ?initial, the stream first sends the existing keys, page by page. */
+    STAGE_SYNCED,  /* After the last existing key, the stream sends the line "synced". */
+    /* One revision has too many changes to send at once, so a long poll sends them in parts. */
+    STAGE_POLL_PARTS,
+    STAGE_POLL_SENT /* The long poll has sent the last part, and only has to end the response. */
 };
 
 /* The state of one watch, stored in call->ctx. */
@@ -114,8 +115,11 @@ static uint64_t oldest_revision(const struct call *call)
 }
 
 /* Cancels the watch request that is pending in the node, so that the request completes soon even if
- * no key has changed.  If the server is shutting down, the request's completion callback then sends
- * the client a final line and ends the response. */
+ * no key has changed.
+ *
+ * This function is also the call's hook for a server shutdown (call_on_stop).  The request's
+ * completion callback notices the shutdown, sends the client a final line, and ends the
+ * response. */
 static void cancel_op(struct call *call)
 {
     atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
@@ -334,9 +338,9 @@ static void begin_stream(struct call *call)
         return;
     }
     /* The stream must begin with a heartbeat line, which tells the client from which revision it
-     * can resume.  watch_format_changes writes a heartbeat first if an earlier revision was only
-     * partly sent.  To trigger that heartbeat, mark the revision before the first change as partly
-     * sent. */
+     * can resume.  If there are no changes, on_changes sends a heartbeat anyway.  If the changes
+     * begin at revision R, pretend that R - 1 is unfinished.  watch_format_changes then finishes R
+     * - 1 with a heartbeat before it writes the changes. */
     if (call->op.watch.changes.size > 0)
         watching->partial_revision = watch_revision_at(&call->op.watch.changes, 0) - 1;
     on_changes(call);
@@ -539,7 +543,8 @@ static bool read_last_event_id(struct call *call, struct problem *problem)
     struct parameters *parameters = &call->parameters;
     const char *last = http_request_header(call->http, "Last-Event-ID");
     uint64_t revision, timeline = 0;
-    /* Never redirect an EventSource, because the browser sends its cookie only to this host. */
+    /* The browser sends its authentication cookie only to this host.  If we redirected the
+     * EventSource to another node, it would arrive there without the cookie. */
     parameters->redirect = false;
     if (last == NULL || last[0] == '\0')
         return true;

@@ -20,19 +20,22 @@ struct watch_format {
     uint64_t timeline;
 };
 
-/* Each server-sent event carries an id, normally REVISION@TIMELINE, which a browser sends back to
- * resume the watch.  This special id marks the error event which says that the requested changes
- * were compacted away.  A browser that reconnects with this id first receives all current keys. */
+/* Each server-sent event carries an id, normally REVISION@TIMELINE.  A browser sends the last id
+ * back when it reconnects, to resume the watch.  A watch cannot be resumed if its changes were
+ * compacted away, so the event that reports this error has the id WATCH_ID_LIST_AGAIN.  A browser
+ * that reconnects with WATCH_ID_LIST_AGAIN first receives all current keys. */
 #define WATCH_ID_LIST_AGAIN "0"
 
 /* Returns the revision of the change at the byte offset `at` in `changes`, or 0 at the end of the
  * page. */
 uint64_t watch_revision_at(const struct kv_page *changes, size_t at);
 
-/* Formats `changes` as one line per revision.  The changes of one revision may be split over
- * several calls.  `next_revision` is the first revision that is not complete yet: if `changes` ends
- * with some of its changes, a later call brings the rest.  Between calls, *partial holds the
- * revision that is only partly sent, or 0 if there is none. */
+/* Formats `changes` as one line per revision.
+ *
+ * A large revision may be spread over several calls, and then gets a line in each.  `next_revision`
+ * is the first revision that may still have changes to come.  If `changes` includes changes of
+ * `next_revision`, their line is marked with "more", and *partial is set to `next_revision`.
+ * Otherwise *partial is set to 0.  Pass *partial unchanged to the next call. */
 struct blob *watch_format_changes(const struct watch_format *format, const struct kv_page *changes,
                                   uint64_t next_revision, uint64_t *partial);
 /* For a watch with ?initial, returns the line that lists one page of the keys that exist at
@@ -48,14 +51,15 @@ struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t 
  * `retry_after_s` of 0 means one second. */
 struct blob *watch_format_end(bool server_sent, struct slice error, enum err err,
                               uint64_t retry_after_s);
-/* Initialises `out` with the JSON response to a long poll.  There are two cases.
+/* Initialises `out` with the JSON response to a long poll.
  *
- * Normally `changes` holds whole revisions, and the response covers those before `next_revision`.
- * The function then returns true, and the text lacks only its closing brace.
+ * Normally the function writes all revisions in `changes` that are below `next_revision`, and
+ * returns true.  The caller must add the closing brace.
  *
- * If the revision `next_revision` has very many changes, `changes` holds only the first part of
- * them.  The function then returns false, and the text stops inside that revision's array of
- * events.  watch_format_poll_part writes the rest. */
+ * A very large revision is sent in parts.  `changes` then begins with the revision `next_revision`
+ * itself, and holds only its first changes.  The function writes those changes, leaves the array of
+ * events open, and returns false.  The caller gets the rest of the text from
+ * watch_format_poll_part. */
 bool watch_format_poll(struct json *out, const struct watch_format *format,
                        const struct kv_page *changes, uint64_t next_revision);
 /* Returns the next piece of a long poll's response, after watch_format_poll has stopped in the

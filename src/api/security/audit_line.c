@@ -282,9 +282,8 @@ static void write_command(struct audit_line *line, struct call *call)
          * command is never used, so do not log it. */
         (command.type == COMMAND_SET_LEASE && !call->replayed))
         audit_lease(line, command.lease.id);
-    /* Log the revision of a compaction, but only for REST.  For a gRPC call (etcd's Compact), the
-     * revision has already been logged from the request.  A REST dry run submits no command, so it
-     * logs no revision. */
+    /* Log the revision of a compaction that was requested through REST.  For etcd's Compact
+     * (`call->rpc` is set), the revision has already been logged from the request. */
     if (command.type == COMMAND_COMPACT && call->rpc == NULL)
         json_u64(&line->json, "revision", command.revision);
     if (!line->refused)

@@ -174,9 +174,12 @@ static bool read_credential(struct call *call, char *why)
                             why);
 }
 
-/* A node does not read a request's credential while it believes that authentication is off.  If
- * authentication has just been enabled, the request is then denied.  In that case, if the request
- * is safe to repeat, this function reads the credential, resubmits `call->op` and returns true. */
+/* Gives a denied request a second try if its credential was never read.  That happens just after
+ * authentication is enabled: the request arrived while this node still believed that authentication
+ * was off.
+ *
+ * If the request has a credential and is safe to repeat, this function reads the credential,
+ * resubmits `call->op` and returns true. */
 static bool retry_with_credential(struct call *call)
 {
     struct op *op = &call->op;
@@ -202,10 +205,12 @@ static bool admit_anonymous(struct call *call)
 {
     if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
         return false;
-    /* A REST request with a wrong token is refused, even though this route allows anonymous
-     * clients.  If it were served as anonymous, an attacker could guess tokens here without any
-     * limit, because the response shows whether a token is valid.  This check skips etcd's Watch,
-     * whose handler refuses a wrong token itself. */
+    /* Refuse a REST request with a wrong token, instead of serving it as anonymous.  The anonymous
+     * response would show that the token is wrong, and anonymous calls are served even from a
+     * blocked address.  An attacker could then guess tokens here without limit.
+     *
+     * etcd's Watch (`dialect` is set) needs no such check, because its handler refuses a wrong
+     * token itself. */
     if (call->dialect == NULL && http_request_header(call->http, "Authorization") != NULL)
         return false;
     call->is_anonymous = true;
@@ -217,8 +222,9 @@ static bool admit_anonymous(struct call *call)
 }
 
 /* Returns true if the client's address is locked out, because it has recently sent many wrong
- * tokens.  For a request from such an address, call_dispatch first verifies the token against this
- * node's state, and only then runs the handler. */
+ * tokens.  A valid token still works from such an address.  But call_dispatch verifies the token
+ * before it runs the handler, even on routes that normally leave the check to the handler's own
+ * read or write. */
 static bool is_locked_out(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -229,10 +235,13 @@ static bool is_locked_out(struct call *call)
     return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
 }
 
-/* Called when the node has denied a call's credential.  If the call is etcd's Watch, starts a
- * second check against the latest state, and returns true.  The first check used this node's local
- * state, which may not contain a newly created user yet.  Watch needs this care because clients do
- * not retry a watcher that was refused. */
+/* Called when the node has denied a call's credential.  Returns true if it has started a second
+ * check against the latest state.
+ *
+ * The first check (OP_STATUS) used this node's local state, which may not contain a newly created
+ * user yet.  That matters for etcd's Watch, because clients do not retry a refused watcher.  So
+ * only Watch, the one etcd method with NEEDS_OPTIONAL, gets a second check, and only if the
+ * client's address is not locked out. */
 static bool retry_with_latest_state(struct call *call)
 {
     if (call->rpc == NULL || call->route->needs != NEEDS_OPTIONAL || call->op.type != OP_STATUS ||
@@ -262,9 +271,9 @@ static void refused(struct call *call)
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
-    /* If the credential was refused but the route allows anonymous clients, run the handler again
-     * as an anonymous client.  That is impossible for an etcd handler that has already run, because
-     * it has consumed its request. */
+    /* If the route allows anonymous clients, start the request over as an anonymous one.  An etcd
+     * handler consumes its request, so it can run only once.  It has not run yet if the denied
+     * operation was the initial permission check, whose callback is on_authorized. */
     bool is_decoded = call->rpc != NULL && call->finish != on_authorized;
     if (!is_decoded && admit_anonymous(call))
         call->route->handle(call);
@@ -299,10 +308,10 @@ static bool identify(struct call *call, struct problem *problem)
     if (!call_may_omit_credential(call))
         return refuse_anonymous(call, problem);
     call->op.credential.kind = CREDENTIAL_UNCHECKED;
-    /* With --optional=auth, the node serves requests without a credential, but counts those that it
-     * would otherwise refuse.  So do not count a REST route that never needs a credential
-     * (NEEDS_OPTIONAL), such as /health.  etcd's Watch also has NEEDS_OPTIONAL, but is counted,
-     * because its handler would refuse the watchers without that flag. */
+    /* With --optional=auth, the node serves requests without a credential, and counts those that
+     * would fail if a credential were mandatory.  A REST route with NEEDS_OPTIONAL, such as
+     * /health, would still work, so it is not counted.  etcd's Watch (`dialect` is set) also has
+     * NEEDS_OPTIONAL, but it is counted, because its handler would refuse anonymous watchers. */
     if (call->route != NULL && (call->route->needs != NEEDS_OPTIONAL || call->dialect != NULL))
         unprotected_calls_begin(call, PROTECTION_AUTH);
     return true;

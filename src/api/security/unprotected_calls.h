@@ -30,8 +30,9 @@ void unprotected_calls_begin(struct call *call, enum protection protection);
  * lacks TLS or a credential.  It is safe to use this function twice, or on a call that was never
  * counted. */
 void unprotected_calls_end(struct call *call);
-/* Writes the JSON member "optional" of GET /status.  If the node is set to accept clients without
- * TLS, or without authentication, the member reports how many requests have come without each. */
+/* Writes the object "optional" of GET /status.  If TLS is optional for clients, the object reports
+ * how many requests came without TLS.  If authentication is optional, it reports how many came
+ * without a credential. */
 void unprotected_calls_write(struct json *out, const struct call *call);
 
 #endif

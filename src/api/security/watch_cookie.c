@@ -45,9 +45,9 @@ enum { COOKIE_NAME_MAX = 32 };
 static const char *name_for(const struct http_request *request, char out[COOKIE_NAME_MAX])
 {
     const char *origin = http_request_header(request, "Origin");
-    /* The browser sets Sec-Fetch-Site to "same-origin" for a page that this node has served.
-     * Unlike the comparison of Origin with Host, this works even if a proxy has changed the Host
-     * header. */
+    /* Two tests recognize a page that this node has served.  cross_origin_is_own compares Origin
+     * with Host, but fails if a proxy has rewritten Host.  So also accept the browser's own
+     * verdict, "Sec-Fetch-Site: same-origin". */
     const char *site = http_request_header(request, "Sec-Fetch-Site");
     if (origin == NULL || (site != NULL && strcmp(site, "same-origin") == 0) ||
         cross_origin_is_own(origin, http_request_header(request, "Host")))

@@ -17,8 +17,9 @@ int command_fail(int status, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    /* Only `holdfast server` uses JSON logs, so in that case a node has failed to start.  Report
-     * the failure as a log line, so that standard error stays valid JSON. */
+    /* If the log's format is JSON, report the failure as a log line, so that standard error stays
+     * valid JSON.  Only `holdfast server` uses that format, so the failure means that a node cannot
+     * start. */
     if (log_get_format() == LOG_FORMAT_JSON) {
         char why[FAILURE_MAX];
         vsnprintf(why, sizeof why, format, args);

@@ -174,9 +174,10 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
         found = flag;
         n++;
     }
-    /* No flag has exactly this name, so accept the name as an abbreviation if exactly one flag
-     * begins with it.  But refuse a name that translate() knows as a flag of etcdctl or of another
-     * subcommand: a user who types --to does not mean --token-file. */
+    /* No flag has exactly this name.  Accept it as an abbreviation if only one flag begins with it.
+     *
+     * A name that translate() knows is never an abbreviation, because it is a whole flag of etcdctl
+     * or of another subcommand.  For example, a user who types --to does not mean --token-file. */
     return n == 1 && !found->needs_full_name && translate(name, size) == NULL ? found : NULL;
 }
 

@@ -184,7 +184,8 @@ static bool is_plain(unsigned char c)
     return c >= 0x20 && c < 0x80 && c != '"' && c != '\\';
 }
 
-/* Checks 16 bytes at a time with vector instructions, and the remaining bytes one by one.
+/* Finds the first byte that fails is_plain.  It tests 16 bytes at a time with vector instructions,
+ * and the remaining bytes one by one.
  *
  * The single test (c ^ 2) <= ' ' is true exactly for control characters, the quote and non-ASCII
  * bytes.  XOR with 2 swaps the quote (0x22) with the space (0x20), and keeps control characters

@@ -99,8 +99,8 @@ const char *text_duration(uint64_t us, char out[TEXT_DURATION_MAX])
 
 enum { NS_PER_MS = 1000 * 1000 };
 
-/* Removes a prefix from *text and returns it.  If `digits` is true, the prefix is the leading
- * digits.  Otherwise it is everything up to the next digit or decimal point. */
+/* Removes the leading digits from *text and returns them, such as "15" from "15ms".  If `digits` is
+ * false, takes the leading non-digits instead, such as "h" from "h30m".  Both stop at a '.'. */
 static struct slice take_run(struct slice *text, bool digits)
 {
     const char *p = text->data;
@@ -147,16 +147,18 @@ static bool take_term(struct slice *text, uint64_t *ms, uint64_t *ns)
     bool has_number = whole.size > 0 ? slice_number(whole, &number) : fraction.size > 0;
     if (unit == 0 || !has_number)
         return false;
-    /* Convert the fraction to nanoseconds, rounding up.  Going from the last digit to the first
-     * keeps the sum small, so any number of digits works without overflow. */
+    /* Convert the fraction to nanoseconds, rounding up.  The loop starts at the last digit, and
+     * divides by 10 after each digit.  So `fraction_ns` never exceeds `unit`, however many digits
+     * there are. */
     const char *fraction_digits = fraction.data;
     uint64_t fraction_ns = 0;
     for (size_t i = fraction.size; i > 0; i--) {
         uint64_t digit = (uint64_t)(fraction_digits[i - 1] - '0');
         fraction_ns = howmany(fraction_ns + unit * digit, 10);
     }
-    /* number * unit, in nanoseconds, may not fit into 64 bits.  So split both factors at NS_PER_MS,
-     * and multiply the pieces separately. */
+    /* number * unit, in nanoseconds, may not fit into 64 bits.  So write each factor as quotient *
+     * NS_PER_MS + remainder, and multiply the parts separately.  Only the product of the two
+     * remainders is kept in nanoseconds.  The other products are whole milliseconds. */
     uint64_t unit_whole_ms = unit / NS_PER_MS;
     uint64_t unit_rest_ns = unit % NS_PER_MS;
     uint64_t sum_ns = *ns + fraction_ns + number % NS_PER_MS * unit_rest_ns;

@@ -78,8 +78,8 @@ static bool contains(struct evbuffer *input, const char *text)
 /* Returns the demo node that opened this connection, according to the Raft-Addr header in `input`.
  * Returns NULL if more bytes are needed.
  *
- * A connection from outside the demo is attributed to the node that it leads to.  The demo never
- * cuts a node off from itself, so a simulated partition never closes that connection. */
+ * If the caller is not a demo node, returns the destination, `relay->to`.  The connection then
+ * counts as going from that node to itself, so no simulated partition cuts it. */
 static const struct demo_node *find_caller(const struct relay *relay, struct evbuffer *input)
 {
     const struct demo *demo = relay->network->demo;

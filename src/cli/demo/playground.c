@@ -133,8 +133,9 @@ static void on_action(struct playground *playground, struct http_request *reques
 
 /* ---- requests */
 
-/* Returns true if the request's Host and Origin headers are this server's own.  Otherwise any web
- * site could kill the demo's nodes, by a cross-origin request or by DNS rebinding. */
+/* Returns true if the Host header, and the Origin header if there is one, name this server.
+ * Without this check, any web site could kill the demo's nodes, by a cross-origin request or by DNS
+ * rebinding. */
 static bool is_own_page(const struct playground *playground, const struct http_request *request)
 {
     const char *authority = playground->url + strlen("http://");

@@ -5,9 +5,9 @@
  * granted, so the import grants the new lease only when it writes the lease's first key.  If the
  * new lease expires before its last key is written, the remaining keys get another lease.
  *
- * A key with a lease may be a lock.  The lock's holder only renews the lease, and would not notice
- * if the key were overwritten.  So the import does not overwrite an existing key if the existing
- * key or the imported key has a lease.
+ * An existing key is overwritten only if neither it nor the imported key has a lease.  A key with a
+ * lease may be a lock, whose holder renews the lease but never looks at the key again.  If the
+ * import overwrote that key, the holder would lose the lock without noticing.
  *
  * Clients queue for a lock by writing special keys (lock_key.h).  Those keys are not imported,
  * because they would block the queue on behalf of a client that does not exist. */
@@ -227,7 +227,8 @@ static bool fill(struct importer *importer, struct batch *batch)
  * An existing key may be overwritten only if neither the existing nor the imported key has a lease.
  * A put's condition can test only the revision, not the lease, so this function reads the existing
  * key first.  If that key may be overwritten, the put is conditional on the revision that was read.
- * Otherwise the put is conditional on the key being absent. */
+ * In all other cases the put requires that the key is absent.  For a key that must be kept, the put
+ * thus fails with HOLDFAST_CONDITION_FAILED, and the import skips the key. */
 static struct holdfast_result *send_put(const struct importer *importer,
                                         const struct holdfast_op *op)
 {
@@ -250,8 +251,9 @@ static struct holdfast_result *send_put(const struct importer *importer,
 }
 
 /* Returns true if the batch must be sent as a plain put instead of a transaction.  A batch exceeds
- * BATCH_BYTES only if it holds a single large key-value pair.  That pair might not fit into a
- * transaction, whose size limit counts the key as well as the value. */
+ * BATCH_BYTES only if it holds a single large key-value pair.  The request size limit counts only
+ * the value of a put, but both the key and the value in a transaction.  So a large pair may fit
+ * only as a put. */
 static bool needs_put(const struct batch *batch)
 {
     return batch->size > BATCH_BYTES;

@@ -1,9 +1,9 @@
 /* operations.c - parses the operations and comparisons of a batch or a transaction from words.  For
  * example:
  *
- *     if lock absent a revision = 58 then set lock me else get lock
+ *       if KEY1 absent KEY2 revision = 58 then set KEY1 VALUE else get KEY1
  *
- * This has the two comparisons "lock absent" and "a revision = 58", and one operation in each
+ * This has the two comparisons "KEY1 absent" and "KEY2 revision = 58", and one operation in each
  * branch.
  *
  * The syntax is the same for command-line arguments and for lines of input.  A transaction may
@@ -212,8 +212,9 @@ static bool read_operand(const char *word, enum holdfast_aspect aspect, uint64_t
 static int read_comparison(int n, char **words, bool percent, struct holdfast_comparison *out)
 {
     enum holdfast_aspect aspect;
-    /* Skip an "and" between comparisons, which adds nothing because all of them must hold.  In `and
-     * exists`, however, "and" is the name of a key. */
+    /* Comparisons may be joined by an optional "and", which is skipped.  But a key can also be
+     * named "and".  The word is taken as a key if an aspect, such as "exists" or "value", follows
+     * it. */
     if (strcmp(words[0], "and") == 0 && n > 1 && !read_aspect(words[1], &aspect)) {
         int rest = read_comparison(n - 1, words + 1, percent, out);
         return rest > 0 ? rest + 1 : 0;
@@ -245,9 +246,9 @@ static int read_comparison(int n, char **words, bool percent, struct holdfast_co
 
 /* ---- words */
 
-/* If `word` is "if", "then" or "else", starts that section of the transaction and returns true.
- * The sections must come in this order, so a keyword for the current or an earlier section does not
- * count. */
+/* A transaction has the sections "if", "then" and "else", in this order.  If `word` names a section
+ * after the current one, starts that section and returns true.  Returns false for any other word,
+ * such as an "if" that follows "then". */
 static bool take_section(struct operations *all, const char *word)
 {
     static const char *const sections[SECTIONS] = { "", "if", "then", "else" };

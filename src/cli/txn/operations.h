@@ -21,8 +21,9 @@ struct operations {
 };
 
 /* Parses `n` words, and adds their comparisons and operations to `all`, which keeps pointers into
- * the words.  `is_line` is true for one line of input, and false for command-line arguments.  If a
- * word is invalid, prints an error, adds nothing, and returns false. */
+ * the words.  Set `is_line` if the words are a line of input rather than command-line arguments.
+ * Unless `all->is_txn` is set, a line may hold only one operation.  If a word is invalid, prints an
+ * error, adds nothing, and returns false. */
 bool operations_add(struct operations *all, int n, char **words, bool is_line);
 
 #endif

@@ -32,8 +32,9 @@ enum {
     /* A connection is closed when more frames than this wait to be sent.  That stops a client that
      * sends requests but never reads. */
     FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX,
-    /* A connection is closed at this lower number of waiting frames if its client is not reading
-     * and the server has no memory left for that client. */
+    /* Replaces FRAMES_QUEUED_MAX for a client that has exceeded its memory budget and is not
+     * reading.  Refusing that client's requests is not enough, because each refusal also takes
+     * memory until the client reads it. */
     REFUSALS_QUEUED_MAX = 16,
     /* The number of stream resets per second that nghttp2 allows a client to send.  The limit is
      * high because a client sends a reset for each gRPC call that it cancels. */
@@ -165,8 +166,9 @@ static bool fill_output(struct h2 *h2, struct evbuffer *out)
     return true;
 }
 
-/* Writes queued frames until the socket is full, and never waits.  If output remains, on_written
- * calls this function again once the socket has taken it. */
+/* Writes queued frames until the socket is full, and never waits.  libevent sends any bytes that
+ * are left in the output buffer.  When that buffer is empty, on_written calls this function
+ * again. */
 void h2_flush(struct connection *connection)
 {
     struct evbuffer *out = bufferevent_get_output(connection->bev);
@@ -198,9 +200,10 @@ static void run_pending(evutil_socket_t fd, short what, void *arg)
         connection_close_gracefully(h2->connection);
 }
 
-/* Returns true if the client makes us queue frames faster than it reads them.  Fewer queued frames
- * are tolerated while the server is at its memory limit, because even error responses take memory
- * until the client reads them. */
+/* Returns true if too many frames are queued for the client, because it sends requests faster than
+ * it reads the responses.  A much lower limit applies if the client is not reading and the server
+ * has no memory left for it.  The server then refuses the client's requests, but each unread
+ * refusal takes memory too. */
 static bool is_flooding(const struct h2 *h2)
 {
     const struct http_server *server = h2->connection->server;
@@ -282,8 +285,9 @@ void h2_tick(struct connection *connection)
     connection->streaming = !TAILQ_EMPTY(&h2->streams);
     if (connection->streaming)
         h2->last_active_ms = server->now_ms;
-    /* When the server looks for idle connections to close, it measures idle time from `since_ms`.
-     * Set it to the start of the longest wait for the client among the streams. */
+    /* The server closes idle connections, and measures their idle time from `connection->since_ms`.
+     * A stream that is waiting for the client counts as idle too.  So if any streams are waiting,
+     * use the time at which the first of them began to wait. */
     connection->since_ms = h2->last_active_ms;
     TAILQ_FOREACH (stream, &h2->streams, link) {
         uint64_t since_ms = h2_stream_tick(stream);

@@ -93,7 +93,9 @@ struct h2_stream {
     bool input_ended;
     bool responding; /* True once the response's headers have been given to nghttp2. */
     bool behind;     /* True while so much output is queued that the sender must wait. */
-    bool may_pause;  /* True if the stream is exempt from the write timeout until `ended` is set. */
+    /* True if the client may stop reading for any length of time.  The write timeout then applies
+     * only once `ended` is set. */
+    bool may_pause;
     /* True once our side has ended the response.  Queued output is still sent, but further input is
      * ignored. */
     bool ended;

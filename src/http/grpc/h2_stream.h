@@ -9,8 +9,8 @@
 
 struct h2_stream *h2_stream_new(struct h2 *h2, int32_t id);
 void h2_stream_free(struct h2_stream *stream);
-/* The next four functions only record state and never call a handler, so nghttp2's callbacks may
- * use them. */
+/* nghttp2's callbacks may call the next four functions.  These functions never run a request
+ * handler, which might re-enter nghttp2. */
 void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct slice value);
 void h2_stream_add_input(struct h2_stream *stream, struct slice bytes);
 void h2_stream_take_output(struct h2_stream *stream, uint8_t *out, size_t size);

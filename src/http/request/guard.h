@@ -12,8 +12,8 @@ enum {
      * can hold three percent-encoded keys and a cursor. */
     TARGET_SIZE_MAX = 96 * 1024,
     REQUEST_LINE_MAX = TARGET_SIZE_MAX + 32,
-    /* The number of headers has its own limit, because evhttp allocates about 100 bytes for each
-     * header, however short. */
+    /* The most headers in one request.  A limit on their total size is not enough, because evhttp
+     * allocates about 100 bytes for each header, however short. */
     HEADER_COUNT_MAX = 256,
 };
 

@@ -36,9 +36,9 @@ static bool count_input(struct connection *connection, size_t size, struct refus
     return true;
 }
 
-/* Counts `added` more bytes of a body against the memory limit.  Once a body exceeds
- * SMALL_BODY_MAX, its whole Content-Length is counted at once.  Otherwise many half-received bodies
- * could fill the limit, and none of them could finish. */
+/* Counts `added` more bytes of a body against the memory limit.  If bodies were counted only as
+ * they arrive, many half-received bodies could fill the limit, and none could finish.  So once a
+ * body exceeds SMALL_BODY_MAX, its whole Content-Length is counted. */
 static bool count_body(struct connection *connection, size_t added, struct refusal *refusal)
 {
     uint64_t announced = connection->body_size + connection->body_left;

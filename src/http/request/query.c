@@ -27,8 +27,8 @@ static const char *parse_one(struct slice text, struct query *query, unsigned ch
         return "the name of a query parameter contains a NUL byte";
     name[size] = '\0';
     parameter->name = (const char *)name;
-    /* The name's NUL needs no extra room in `space`, because the '=' or '&' after the name is not
-     * copied. */
+    /* `space` is only one byte larger than the encoded query.  The name's NUL still fits, because
+     * it takes the place of the '=' or '&' after the name, or of that spare byte. */
     *space += size + 1;
     if (!percent_decode(value, true, *space, &size))
         return "a percent sign in the query must be followed by two hex digits";

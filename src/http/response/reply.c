@@ -90,9 +90,9 @@ void reply_start(struct http_request *request, const struct response *response,
     reply_flush(request->connection, before, on_written);
 }
 
-/* If all output has been written, ends the response, and then closes the connection or reads the
- * next request.  The check is needed because with TLS libevent defers write callbacks, so this one
- * may run while output remains. */
+/* A write callback that ends the response, and then closes the connection or reads the next
+ * request.  Does nothing while output remains.  That can happen with TLS, where libevent runs write
+ * callbacks with a delay. */
 static void finish_if_written(struct bufferevent *bev, void *arg)
 {
     struct connection *connection = arg;
@@ -105,7 +105,8 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
      * client would then get a TCP reset, and might lose the response.  So leave the request open in
      * evhttp until the connection is freed.
      *
-     * Of the request, only the headers stay in memory, so count only their size as buffered. */
+     * The open request keeps its headers in memory.  Count them against the memory limit, unless
+     * they are small. */
     if (connection->head.close && !connection->head.is_last_input) {
         size_t head_size = connection->head.size;
         connection_set_buffered(connection, head_size > SMALL_BODY_MAX ? head_size : 0);
@@ -183,8 +184,9 @@ bool http_reply_fits(struct http_request *request, size_t size)
     if (size <= SMALL_BODY_MAX || request->connection == NULL ||
         evict_for_bytes(request->connection, size))
         return true;
-    /* The response does not fit, so the caller will send an error.  Close the connection after
-     * that, because the client may have pipelined more requests for large responses. */
+    /* The response does not fit, so the caller will send an error.  Close the connection after that
+     * error.  The client may have pipelined more requests for large responses, and the server would
+     * otherwise build each of those responses only to find that it does not fit either. */
     request->connection->head.close = true;
     return false;
 }

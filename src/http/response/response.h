@@ -32,11 +32,13 @@ static inline bool response_has_body(int status)
 }
 
 /* Fills `response` with Content-Type, Content-Length and `headers`.  The strings are borrowed, not
- * copied.  Pass NULL to omit Content-Type, and a `size` of UINT64_MAX to omit Content-Length. */
+ * copied.  Content-Type is omitted if `content_type` is NULL, and Content-Length if `size` is
+ * UINT64_MAX. */
 void response_init(struct response *response, int status, const char *content_type, uint64_t size,
                    const struct http_header *headers, size_t n_headers);
-/* Returns the reason phrase for a status, such as "Bad Request".  Returns NULL if evhttp's own
- * phrase should be used.  Each status that refuse() can send has a phrase here. */
+/* Returns the reason phrase for a status, such as "Bad Request", or NULL to let evhttp choose the
+ * phrase.  refuse() writes its status line without evhttp, so every status that refuse() can send
+ * must have a phrase here. */
 const char *response_reason(int status);
 
 /* Sets `refusal` to the status 429, with a message that the memory limit `buffered_max` is reached.

@@ -8,8 +8,9 @@ enum {
      * and also more than SLOWER_TIMES as long as those of a majority of the voters. */
     SLOW_US = 50 * 1000,
     SLOWER_TIMES = 5,
-    /* A round trip counts as slow only if it takes more than 1/ELECTION_PART of the election
-     * timeout.  An operator who configures a long timeout expects a slow network. */
+    /* Round trips must meet one more condition to count as slow: they must take longer than the
+     * election timeout divided by this number.  An operator who configures a long timeout expects a
+     * slow network. */
     ELECTION_PART = 3,
     /* A wall clock counts as wrong if it differs from those of a majority by more than this. */
     CLOCK_OFF_MS = 1000,

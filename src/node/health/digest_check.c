@@ -81,10 +81,12 @@ struct digests {
     /* On the leader, true if a majority of the nodes has reported a digest (a checksum of the
      * state), but no majority agrees on the same digest. */
     bool undecided;
-    bool missed; /* On the leader, true if some member has replied without a digest. */
-    /* True if the next call of digest_run has work to do.  It is set when this node's verdict on
-     * whether its data differs from the majority's changes.  On the leader, it is also set when the
-     * leader's own digest for the current round becomes available. */
+    /* On the leader, true if a member was asked for its digest in this round, and replied that it
+     * cannot supply one.  The next round then need not wait for this round to time out. */
+    bool missed;
+    /* True if the next call of digest_run has work to do.  Two events set it:
+     *   - This node reaches a new verdict on whether its data differs from the majority's.
+     *   - On the leader, its own digest for the current round becomes available. */
     bool changed;
 };
 
@@ -293,7 +295,7 @@ struct count {
     uint32_t n;
     uint32_t voters;
     uint32_t best;
-    /* The most frequent digest.  `best` is the number of voters that have reported it. */
+    /* The digest that has the most votes so far, namely `best` votes. */
     uint64_t digest;
 };
 

@@ -15,9 +15,11 @@
 void digest_start(struct node *node);
 /* Call after each applied entry, to remember the state's digest at that index. */
 void digest_applied(struct node *node);
-/* On the leader, periodically asks the members for their digests (hashes of their state).  Returns
- * true if a comparison may just have shown that this node's data differs from the other members'.
- * The caller must then fail the pending requests. */
+/* On the leader, periodically asks the members for their digests (hashes of their state).
+ *
+ * On any node, returns true if this node's data has newly been found to differ from the other
+ * members'.  The caller must then fail the pending requests.  The same finding may be reported more
+ * than once. */
 bool digest_run(struct node *node, uint64_t now_ms);
 uint64_t digest_deadline(const struct node *node);
 /* These two functions handle a peer's request for the digest of this node's state (FRAME_DIGEST),

@@ -135,10 +135,10 @@ void probes_peer_lost(struct node *node, raft_id id)
         return;
     bool has_witness =
         configs_copies(configs_current(node)) < configs_voters(configs_current(node));
-    /* If the cluster has a witness (a voter without data), commits may now have to wait for the
-     * witness instead of the lost peer.  The witness may be far away, so the timeouts must adapt to
-     * its latency.  Mark the lost peer's measurements as outdated, so that the timeouts no longer
-     * depend on them. */
+    /* The timeouts are derived from the measured latencies of the peers.  With `peer` gone, commits
+     * may have to wait for a witness (a voter without data), which can be much farther away.  So
+     * mark the measurements of `peer` as outdated at once.  Otherwise they could keep the timeouts
+     * too short for the witness. */
     if (has_witness)
         peer->probe.valid_until_ms = 0;
     if (peer->report.pause_ms == 0)
@@ -312,12 +312,11 @@ uint32_t probes_majority_us(const struct node *node, raft_id id)
     return us > 0 ? us : UINT32_MAX;
 }
 
-/* Sends a status report at once if this node's free disk space has changed, or if there is a new
- * leader.
+/* Sends a status report at once if this node's disk space has changed, or if there is a new leader.
  *
- * A follower reports to the leader, which must know each follower's free space before it accepts
- * writes.  The leader reports to the followers only while a write is waiting for space.  Its report
- * tells them how much disk space to allocate. */
+ * A follower reports to the leader, because the leader must know the followers' free space before
+ * it accepts writes.  The leader reports only while a write is waiting for space.  It then sends
+ * `wanted_bytes` to all followers, so that they allocate disk space for that write too. */
 static void report_space(struct node *node)
 {
     struct probes *probes = node->probes;
@@ -356,10 +355,9 @@ void probes_run(struct node *node)
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     probes->check_ms = now_ms + every_ms;
-    /* A node outside the configuration normally sends no status reports.  One exception is a node
-     * that campaigns while it is being removed.  The cluster may need that node to win the
-     * election.  The node's timeouts depend on round-trip times, which it measures with the
-     * reports. */
+    /* A node outside the configuration normally sends no status reports.  But a node that is being
+     * removed may still campaign, and the cluster may need it to win.  Such a node keeps sending
+     * reports, because they measure the round-trip times from which it computes its timeouts. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
     if (self < 0 && !campaigns && !node->modes.stateless && !node_is_witness(node))
         return;

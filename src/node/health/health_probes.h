@@ -15,8 +15,8 @@
 #include <holdfast/raft.h>
 
 void probes_start(struct node *node);
-/* When they are due, measures this node's latencies and sends its status reports to the other
- * members. */
+/* Measures this node's latencies, and sends its status report to the other members.  This work is
+ * periodic, and is skipped until the time that probes_deadline returns. */
 void probes_run(struct node *node);
 /* Sends this node's status report to the other members at once if one of two things has changed:
  * the node's health, or its estimate of how long it may block on disk reads.  Call this at the end
@@ -27,8 +27,9 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
 void probes_on_reply(struct node *node, raft_id from, const struct frame *frame);
 /* Call when the control connection to the peer has failed. */
 void probes_peer_lost(struct node *node, raft_id id);
-/* Tells `successor` that an operator has chosen it as the next leader.  During the next term, the
- * successor will then not hand the leadership to a member with a higher --leader-priority. */
+/* Tells `successor` that an operator has chosen it as the next leader.  A leader normally hands
+ * over to a member with a higher --leader-priority, which would undo the operator's choice.  If
+ * `successor` leads in the next term, it skips that handover. */
 void probes_pin(struct node *node, raft_id successor);
 
 /* Returns the round-trip time within which the member `id` reaches a majority of the voters, or

@@ -3,17 +3,17 @@
  *
  * A slow disk is not a fault by itself, because all disks may be equally slow or overloaded.  This
  * node's disk counts as *stalled* in two cases:
- *   - A write takes HUNG_MS.
- *   - A majority has already committed a write without this node, and this node is taking
- *     several times as long for that write.
+ *   - A log write has been pending for HUNG_MS.
+ *   - The other members have already committed an entry, and this node's write of that entry has
+ *     been pending for several times as long as a majority needs.
  *
- * This file also keeps a *hiccup*, a brief stop of the disk, from causing timeouts.  While the
- * node's files are in the page cache, heartbeats do not depend on the disk.  Otherwise any read can
- * block the event loop for the whole hiccup, and a blocked node cannot warn its peers.
+ * This file also keeps a brief stop of the disk from causing timeouts.  If the event loop reads a
+ * page that is not in the page cache, it blocks until the disk answers.  The node sends no
+ * heartbeats meanwhile, and cannot tell its peers why.
  *
- * So a node warns them in advance, if it has recently waited for pages or if its state is larger
- * than memory.  It announces a *pause*, the time for which it may fall silent.  The peers add that
- * pause to their timeouts. */
+ * So a node warns its peers in advance if it has recently waited for pages, or if its state is
+ * larger than memory.  It announces a *pause*, the time for which it may fall silent.  The peers
+ * add that pause to their timeouts. */
 #include "latency.h"
 
 #include "../moving_average.h"
@@ -38,9 +38,9 @@ enum {
     /* If a log write takes this long, this node's disk counts as stalled, even if the other members
      * are slow too. */
     HUNG_MS = 2 * WRITE_MAX_MS,
-    /* This node's disk counts as stalled if an entry is already committed, but this node's own
-     * write of it has been pending for STALL_TIMES times as long as a majority needs for a
-     * write. */
+    /* This node's disk counts as stalled if a log write takes this many times as long as a majority
+     * of the voters needs.  This applies only once the entries being written are committed, which
+     * shows that the other disks work. */
     STALL_TIMES = 4,
     /* A disk counts as stalled only after this many election timeouts.  If the disk pauses for less
      * time, waiting for it costs less than changing the leader. */
@@ -53,9 +53,8 @@ enum {
      * estimates that time as its recent waits for the disk, multiplied by this factor.  The factor
      * is large because even a brief stall lasts far longer than an ordinary read. */
     HICCUP_TIMES = 100,
-    /* A node tells its peers how long a disk stall might keep it silent.  This caps the estimate of
-     * that time that is computed with HICCUP_TIMES.  The separate estimate from PEAK_WAIT_TIMES may
-     * be higher. */
+    /* The product of the recent disk waits and HICCUP_TIMES is capped at this value.  A node whose
+     * state does not fit into memory always announces a possible stall of at least this length. */
     HICCUP_MS = 700,
     /* A node tells its peers how long it may fall silent while it waits for its disk.  It announces
      * at least PEAK_WAIT_TIMES times its longest recent wait, but never more than PAUSE_MAX_MS. */
@@ -71,12 +70,11 @@ struct latency {
     uint64_t peak_write_ms;
     /* The longest time that one loop iteration has recently waited for the disk. */
     uint64_t peak_wait_us;
-    /* latency_page_wait_us returns the total time that the event loop has ever waited for the disk.
-     * This is the part of that total that is too old to count.  The difference is the recent
-     * waiting time. */
+    /* How much of the event loop's waiting for the disk no longer counts as recent.  The recent
+     * waiting time is the total waiting time (latency_page_wait_us) minus `forgotten_us`. */
     uint64_t forgotten_us;
-    /* When decay() runs next.  It reduces `peak_write_ms`, `peak_wait_us` and the total of the
-     * recent disk waits, so that old measurements fade. */
+    /* The time of the next run of decay().  That function lets old measurements fade: it reduces
+     * `peak_write_ms`, `peak_wait_us` and the total of the recent disk waits. */
     uint64_t decay_ms;
     /* The event loop's total wait for disk pages (latency_page_wait_us), as of the previous loop
      * iteration. */
@@ -215,9 +213,10 @@ static void check_disk(struct node *node, uint64_t now_ms)
 {
     struct pending_write oldest = log_writer_oldest(node, now_ms);
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
-    /* This node's oldest pending log write has already taken `age_ms`.  If its entries are not
-     * committed yet, no majority has stored them in that time either.  So count `age_ms` as a write
-     * time of the majority, even if the peers last reported shorter times. */
+    /* Below, this node's disk is compared with `peak_write_ms`, the longest time that a majority
+     * has recently needed for a write.  If the oldest pending write is still uncommitted after
+     * `age_ms`, the majority is taking at least that long too.  So raise `peak_write_ms` to
+     * `age_ms`. */
     if (!committed)
         update_peak(node->latency, oldest.age_ms);
     uint64_t limit_ms = tolerated_ms(node, node->latency->peak_write_ms);

@@ -1,13 +1,13 @@
 /* leadership.c - chooses the best successor for the leader, and starts leadership transfers.
  *
  * An unhealthy leader does not simply step down, because the cluster might be unable to elect
- * another.  For example, all members' disks may hang, and the current leader can then still answer
- * reads and lease keepalives.  So an unhealthy leader transfers the leadership to a member that can
- * be elected, and keeps leading if there is no such member.
+ * another.  For example, no election can succeed while all members' disks hang, but the existing
+ * leader can still answer reads and lease keepalives.  So an unhealthy leader transfers the
+ * leadership to a member that can be elected, and keeps leading if there is no such member.
  *
  * A leader steps down without a successor in only two cases:
  *   - Its data is wrong.
- *   - Its network links lose large messages, so that no successor could catch up. */
+ *   - Its network links lose large messages, so it cannot bring a successor up to date. */
 
 #include "leadership.h"
 
@@ -44,8 +44,8 @@ enum {
 
 static const struct {
     const char *name;
-    /* A member can take over the leadership for this reason only if its health is at least this
-     * good. */
+    /* Each row of this table describes one reason for giving up the leadership.  This field is the
+     * worst health that the successor may have in that case. */
     enum health worst_successor;
     /* True if this reason for giving up the leadership may soon apply to the successor too, for
      * example because the two nodes share storage.  A member then qualifies as successor only if
@@ -73,8 +73,8 @@ static const struct {
                          .is_optional = true },
 };
 
-/* Delays repeated attempts to give up the leadership.  The last attempt was at `since_ms`.  The
- * next one must wait for `timeouts` times raft_commit_timeout(). */
+/* The pause between two attempts to give up the leadership.  The pause begins at `since_ms`, the
+ * time of the last attempt.  `timeouts` is its length, in units of raft_commit_timeout(). */
 struct backoff {
     uint64_t since_ms;
     uint64_t timeouts;
@@ -188,12 +188,11 @@ static bool is_better(struct rank a, struct rank b)
 }
 
 /* Returns true if a leadership transfer has failed in this term, and `member` has been silent ever
- * since.
+ * since.  The caller must treat such a member as down.
  *
- * The member may have been the target of that transfer and have a hung disk.  It then cannot store
- * its new term, and stops answering.  So the next transfer must not count on this member's vote.
- * That transfer could silence its own target in the same way, and leave this leader without a
- * majority. */
+ * A transfer silences its target if the target's disk is hung: the target cannot store its new
+ * term, and stops answering.  With three voters, a second transfer that failed in this way would
+ * leave the leader without a majority. */
 static bool is_silent_since_failure(const struct node *node, const struct raft_progress *member)
 {
     const struct leadership *l = node->leadership;
@@ -273,12 +272,14 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     return to;
 }
 
-/* Returns true if this node should neither lead nor campaign, because its network links drop large
- * messages, so that its entries cannot reach a majority.
+/* Returns true if this node should leave the leadership to another voter.  That is the case if this
+ * node's links drop large messages, so that its entries cannot reach a majority, while the other
+ * voter's entries could.
  *
- * A leader then steps down.  If that happens repeatedly, it waits longer each time before it steps
- * down.  A follower stays out of one election only.  After that it may campaign again, because it
- * may be the only candidate that a witness (a voter without data) would vote for. */
+ * A leader then steps down, with a growing delay between repeated attempts.  A follower holds back
+ * only for one election timeout after it has lost its leader.  The other voter may be unable to
+ * win, because a witness (a voter without data) refuses candidates whose log is behind.  Holding
+ * back for ever could then leave the cluster without a leader. */
 static bool yields_for_links(struct node *node)
 {
     struct backoff *backoff = &node->leadership->step_down;

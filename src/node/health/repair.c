@@ -1,12 +1,13 @@
-/* repair.c - tracks the repair of a damaged state.  It also stores the facts that a repair needs
- * outside the state.
+/* repair.c - tracks the repair of a damaged state (the key-value data), which is done by fetching a
+ * snapshot from another member.
  *
  * After log compaction, only the state records who the members are.  A node that has lost its state
  * must not fall back to the cluster's initial configuration, because it could then help to elect a
- * second leader.  So such a node has no configuration at all.  It knows only the addresses at which
+ * second leader.  So the node runs without a configuration.  It knows only the addresses at which
  * it can ask for a snapshot (snapshot_fetch.c).
  *
- * The log's `meta` table holds these rows for a repair:
+ * The facts that a repair needs must survive the loss of the state, so they are kept in the log's
+ * `meta` table:
  *
  *    peer.0, peer.1, ...   the id and raft address of another member; an empty row ends the list
  *    auth                  "enabled" if /status must demand credentials, even without a state

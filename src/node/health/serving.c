@@ -13,12 +13,13 @@
 #include <holdfast/raft.h>
 
 enum {
-    /* A node reports that it is not ready if it lags so far behind the leader that a linearizable
-     * read would time out.  It always tolerates a lag of at least this long, which is the client's
-     * default --timeout. */
+    /* A node reports that it is not ready if its state lags behind the leader's by more than the
+     * timeout of a read.  If the configured timeout is shorter than this value, the check uses this
+     * value instead.  It equals the client's default --timeout. */
     LAG_TOLERATED_MIN_MS = 5000,
-    /* A follower learns how up to date its state is from an exchange of up to this many heartbeats
-     * with the leader.  The check for lag allows one network timeout for each of them. */
+    /* A follower learns that its data is current only by exchanging heartbeats and replies with the
+     * leader, so even a healthy follower seems to lag a little.  To allow for that, is_lagging adds
+     * this many network timeouts to the lag that it tolerates. */
     FRESHNESS_HEARTBEATS = 4,
 };
 
@@ -63,12 +64,13 @@ static bool has_blocked_link(const struct node *node)
                                  blocked_from_majority(node, node->leader));
 }
 
-/* Returns true if the node has not been able to confirm for too long that its state is up to date.
- * `node->fresh_ms` is the last time at which the state is known to have been up to date.
+/* Returns true if `node->fresh_ms` is too long ago.  That is the last time at which this node's
+ * state is known to have been up to date.
  *
- * A confirmation needs the same things as a linearizable read: the leader must have a majority, and
- * this node must get the leader's answer and the committed entries.  So this check also catches
- * faults that no other check looks for, such as a link that works in only one direction. */
+ * `fresh_ms` advances only while the leader reaches a majority, and this node receives the leader's
+ * messages and applies the committed entries.  A linearizable read needs the same things.  So this
+ * check also catches faults that no other check looks for, such as a link that works in only one
+ * direction. */
 static bool is_lagging(const struct node *node)
 {
     if (node_is_witness(node) || has_no_leader(node) || node_is_behind(node))

@@ -8,15 +8,17 @@
 #include <holdfast/err.h>
 #include <holdfast/obstacle.h>
 
-/* A gate is a point at which the node checks whether to refuse a request.  Each reason why the node
- * cannot serve closes some of the gates, or none.  A request fails at a closed gate.  At an open
- * gate, the request waits until the node can serve again, except that a stale read is answered at
- * once. */
+/* A gate is a check that decides whether the node refuses a request.  All gates are open while the
+ * node can serve.  Each reason why the node cannot serve closes zero or more gates, and a request
+ * fails at a closed gate.
+ *
+ * If the node cannot serve but the gate is open, the request waits until the node can serve again.
+ * A stale read does not wait, and is answered at once. */
 enum gate {
     /* Checked for each new request of a local client, except for status requests and member
      * changes. */
     GATE_CLIENT = 1 << 0,
-    /* Checked for each new request of a local client to change the members or the leader. */
+    /* Checked when a client of this node submits a request to change the members or the leader. */
     GATE_MEMBER_CHANGE = 1 << 1,
     /* This gate is checked for each new read, write, watch or snapshot request, whether it comes
      * from a client, a peer or the node itself. */

@@ -74,12 +74,12 @@ void change_submit(struct node *node, struct op *op)
 
 /* ---- on the leader */
 
-/* Returns true once the request `op` has waited long enough for the other members to answer the
- * leader.  The first call starts the wait.  The wait lasts twice raft_commit_timeout, but at most
- * half of the request's remaining time.
+/* The leader may refuse a request such as a leadership transfer if it has not heard from the
+ * members that the request needs.  But such a member may only just have started, or its answer may
+ * be on its way.  So the leader waits a while before it refuses.
  *
- * Without the wait, the leader would refuse the request because of a silent member that has only
- * just started, or whose answer is still on its way. */
+ * Returns true once that wait is over for `op`.  The first call starts the wait.  The wait lasts
+ * twice raft_commit_timeout, but at most half of the request's remaining time. */
 static bool has_waited(struct node *node, struct op *op, uint64_t now_ms)
 {
     if (op->change.stage != CHANGE_ASKING) {
@@ -296,9 +296,10 @@ void change_new_leader(struct node *node)
         bool any_other = op->change.request->type == MEMBER_LEAD && op->change.request->id == 0;
         if (!lost || node->leader == 0)
             continue;
-        /* Most requests start over with the new leader.  The exception is a request to transfer
-         * leadership to any other voter: the change of leader has fulfilled it, and repeating it
-         * would cause a second transfer. */
+        /* Most requests start over with the new leader.  But a request for a leadership transfer
+         * that names no target (`any_other`) is already fulfilled, and repeating it would move the
+         * leadership again.  Put it in the stage CHANGE_TRANSFERRING, where check_transfer sees the
+         * new leader and reports success. */
         op->change.stage = any_other ? CHANGE_TRANSFERRING : CHANGE_WAITING;
         op->change.old_leader = op->change.forwarded.leader;
     }

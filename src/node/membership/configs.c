@@ -63,8 +63,9 @@ bool configs_bootstrapping(const struct node *node)
            raft_last_position(node->raft).index == raft_first_index(node->raft) - 1;
 }
 
-/* A new cluster's first leader needs the votes of all founding members.  So it has heard from every
- * member before it gets here, and knows which cluster versions each member supports. */
+/* Returns the highest cluster version that all members of a new cluster support, or 0 if the
+ * cluster already has a version.  The first leader knows what each member supports, because it
+ * needed the votes of all founding members, and so has heard from each. */
 uint16_t configs_first_version(const struct node *node)
 {
     const struct raft_members *members = &configs_current(node)->members;

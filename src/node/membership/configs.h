@@ -29,9 +29,10 @@ struct configs {
         struct configuration configuration;
     } *at;
     uint32_t n;
-    /* An announcement is a log entry in which a member publishes its name and addresses.  At
-     * startup, this ring buffer is filled with the latest announcements that are in the log but not
-     * yet applied. */
+    /* A ring buffer of the latest announcements that were in the log at startup, but not yet
+     * applied.  An announcement is a log entry with a member's name and addresses.  A restarted
+     * node cannot apply those entries until there is a leader, so meanwhile it looks up names
+     * here. */
     struct blob *announcements[MEMBERS_MAX];
     /* How many announcements were put into the ring, including overwritten ones. */
     uint32_t n_announcements;
@@ -79,10 +80,10 @@ raft_incarnation configs_incarnation(const struct node *node, raft_id id);
 void configs_truncate(struct node *node, raft_index first);
 /* Records `configuration` as the newest.  Call when its entry is appended to the log at `index`. */
 void configs_push(struct node *node, raft_index index, const struct configuration *configuration);
-/* Builds a full configuration in `out` from the Raft core's `members`, which have no addresses.
- * The missing fields are each member's address and, for a learner, the plans for its promotion
- * (`stays`, `replaces`).  They are copied from `wanted`, or from the current configuration if
- * `wanted` is NULL or lacks the member. */
+/* Builds a full configuration in `out` from the Raft core's list of `members`.  The core does not
+ * know the members' addresses, nor the learners' fields `stays` and `replaces`.  This function
+ * takes those from `wanted`.  If `wanted` is NULL or lacks a member, it takes them from the current
+ * configuration. */
 void configs_build(struct node *node, const struct raft_members *members,
                    const struct configuration *wanted, struct configuration *out);
 /* Call when the entry `index` is applied.  Keeps the configuration that is in force at `index` and

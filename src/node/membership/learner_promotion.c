@@ -26,9 +26,10 @@ enum { LEARNER_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct promotion {
     uint64_t next_ms;
-    /* A learner is promoted only if a majority of the old voters and a majority of the new voters
-     * are alive.  They prove that by storing the log entry at the index `proof`.  At the time
-     * `proof_until_ms` that proof expires, and the leader chooses a newer entry. */
+    /* Before promoting a learner, the leader checks that a majority of the voters is alive, both
+     * with and without the change.  A voter counts as alive once it has stored the log entry at the
+     * index `proof`.  An old entry says little about who is alive now, so the leader switches to a
+     * new entry at the time `proof_until_ms`. */
     raft_index proof;
     uint64_t proof_until_ms;
 };
@@ -47,8 +48,8 @@ static bool check_learner(struct node *node, uint32_t i, struct plan *plan)
     struct raft_progress progress;
     if (peers_find(node, id) == NULL || !core_progress(node, id, &progress))
         return false;
-    /* A learner is promoted only after it has published its name in the log. If the new voter then
-     * fails at once, the operator can refer to it by name to replace it. */
+    /* Do not promote a learner until its name is in the state (statemachine_member).  Otherwise, if
+     * the new voter failed right away, the operator would have no name by which to replace it. */
     if (!current->stays[i] && plan_is_promotable(node, id) && statemachine_member(node->sm, id))
         return plan_promote(plan, id) == OK;
     if (progress.last_contact == 0 && health_age_ms(node, id) >= LEARNER_TIMEOUT_MS) {

@@ -90,12 +90,14 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
     peers_send(node, reply->to, LANE_BULK, true, &frame);
 }
 
-/* Returns the highest index that this node can have acknowledged in `term`, judging by its log.  If
- * the leader has a signed receipt from this node for a higher index, this node has lost entries.
+/* Returns the index up to which this node still has what it acknowledged in `term`.  If the leader
+ * holds a receipt (a signed acknowledgement) from this node for a higher index, this node has lost
+ * entries.
  *
- * A witness stores no entries, only the index and term of the last one.  It cannot use that index
- * here, because the leader's first heartbeat raises the index and would hide a loss.  So a witness
- * uses `highest`: the index and term that it had at startup, or that it has acknowledged since. */
+ * Normally the result is the last index of the log.  A witness stores no entries, only a last index
+ * and term, and the leader's first heartbeat raises that index, which would hide a loss.  So a
+ * witness uses `highest`: the index and term that it had at startup, or that it has acknowledged
+ * since. */
 static raft_index receipt_bound(const struct node *node, raft_term term)
 {
     if (!node_is_witness(node))
@@ -115,12 +117,12 @@ static void stop(struct node *node, const char *what)
     node->host.refused(node->host.arg, why);
 }
 
-/* Loads the data directory's secret key.  A follower uses the key to sign receipts, which prove
- * later which entries it has acknowledged.
+/* Loads the data directory's secret key, or creates it.
  *
- * If the directory has no key yet, one is written to disk before the first receipt is sent.  So if
- * the directory is later replaced by an old copy of itself, the copy has the key too, and can
- * verify the newer receipts. */
+ * A follower uses the key to sign receipts for the entries that it acknowledges.  The leader later
+ * sends a receipt back, so that the follower notices if its directory was replaced by an old copy.
+ * The old copy needs the same key to verify the receipt.  So a new key is written to disk now,
+ * before any receipt is sent. */
 void lost_load(struct node *node)
 {
     char text[META_TEXT_MAX];
@@ -159,10 +161,10 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
         digest_contradicted(node, index);
 }
 
-/* A receipt is a member's signed acknowledgement of log entries.  On the leader, this function
- * sends the latest receipt of this term from the member `to` back to that member.  The member can
- * then check that its log still has the acknowledged entries.  Does nothing unless the receipt's
- * index is greater than `below`. */
+/* Lets the follower `to` check that its log still has the entries that it has acknowledged, by
+ * sending it its own latest receipt (a signed acknowledgement).  Does nothing unless this node is
+ * the leader, the receipt is from the current term, and the receipt's index is greater than
+ * `below`. */
 static void return_receipt(struct node *node, raft_id to, raft_index below)
 {
     const struct peer *peer = peers_find(node, to);
@@ -205,10 +207,11 @@ void lost_on_receipt(struct node *node, raft_id from, const struct frame *frame)
         keep_receipt(peers_find(node, from), frame);
         return;
     }
-    /* The leader has sent back a receipt: this node's own signed record that it once acknowledged
-     * the entry `index` in `term`.  A validly signed receipt proves that this node has lost data in
-     * two cases.  Either the node's term is now below `term`, or it is still in `term` and its log
-     * ends before `index`. */
+    /* The frame is a receipt that this node once signed and gave to the leader.  It says "in
+     * `term`, my log reached `index`".  If the signature is genuine, this node has lost data in
+     * either of two cases:
+     *   - The node's term is now below `term`.
+     *   - The node is still in `term`, but its log ends before `index`. */
     bool is_beyond_log = term > node->term || (term == node->term && index > last);
     if (!is_beyond_log || node->receipts->has_lost_writes)
         return;

@@ -81,9 +81,13 @@ static enum err check_majority(const struct node *node, struct plan *plan,
         health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
 }
 
-/* Appends a no-op entry to test the members' disks, because a member may answer heartbeats although
- * its disk does not work.  Every member, even a witness, must write to its disk before it
- * acknowledges the no-op.  Only one no-op is in flight at a time. */
+/* A member may answer heartbeats although its disk does not work.  So before a membership change,
+ * the leader tests the disks with a no-op entry.  Every member, even a witness, must write to its
+ * disk before it acknowledges the no-op.
+ *
+ * `proof` is the first log index after the change was requested.  A no-op or configuration at or
+ * after that index already serves as the test.  A new no-op also waits until the previous no-op or
+ * configuration is committed, and at most one log write is pending. */
 void plan_append_noop(struct node *node, raft_index proof)
 {
     static const enum raft_kind noop = RAFT_NOOP;
@@ -93,19 +97,18 @@ void plan_append_noop(struct node *node, raft_index proof)
                   NULL);
 }
 
-/* This check counts a voter toward the quorum only if the voter is healthy enough.  The required
- * level is relative: it is the health that a majority of the current voters reaches.  With a fixed
- * level, no voter would count in a cluster whose disks are all full, so its members could not be
- * replaced one by one. */
+/* A voter counts toward a majority only if its health is no worse than `worst`.  That threshold is
+ * relaxed if most of the current voters are unhealthy themselves.  Otherwise no voter would count
+ * in a cluster whose disks are all full, and its members could not be replaced one by one. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof)
 {
     const struct configuration *current = configs_current(node);
     enum health worst = health_of_majority(node, &current->members);
     if (worst < HEALTH_DEFRAGMENTING)
         worst = HEALTH_DEFRAGMENTING;
-    /* First check only the health of the voters in the new configuration.  If that check fails,
-     * return before plan_append_noop appends a no-op entry to test their disks.  Otherwise a
-     * promotion that cannot succeed would append an entry on every attempt. */
+    /* The full check needs a no-op entry, which each voter must store to prove that its disk works.
+     * Before appending that entry, check that the new voters are healthy enough at all.  Without
+     * this early check, a promotion that cannot succeed would append a no-op on every attempt. */
     enum err err = check_majority(node, plan, &plan->to, worst, 0);
     if (err != OK)
         return err;
@@ -114,8 +117,12 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proo
     return err == OK ? check_majority(node, plan, &plan->to, worst, proof) : err;
 }
 
-/* A learner may be promoted only if it has disk space for all data, plus the reserve that is needed
- * to delete that data.  A voter without that space could block all writes of the cluster. */
+/* Returns true if the learner `id` is healthy enough to become a voter, and has disk space for all
+ * data.  Commits may depend on a voter, so a voter without space could block all writes of the
+ * cluster.
+ *
+ * The learner's `charge_limit` says how much data it can store.  That limit already leaves room for
+ * the reserve that deletes need. */
 bool plan_is_promotable(const struct node *node, raft_id id)
 {
     if (health_of(node, id) > HEALTH_FULL)
@@ -258,10 +265,11 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
     return OK;
 }
 
-/* Handles the case that `c` already has a learner for the joining node: returns that learner's
- * index in `c`, or -1 if there is none.  A learner that an earlier attempt of the same join request
- * added has the node's incarnation (the random id of its data directory).  A learner that an
- * operator added in advance has no incarnation yet. */
+/* Returns the index in `c` of a learner that was already added for the joining node, or -1 if there
+ * is none.  The learner must have the node's Raft address, and be one of two kinds:
+ *   - An earlier attempt of this join request added it.  It then has the node's incarnation
+ *     (the random id of the node's data directory).
+ *   - An operator added it in advance.  It then has no incarnation, and has never answered. */
 static int find_own_learner(const struct node *node, const struct configuration *c,
                             const struct member_change *change, raft_id replaces)
 {
@@ -452,9 +460,9 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
     for (const struct node_member *at = members; at < members + n; at++) {
         const struct peer *peer = peers_find(node, at->id);
         uint16_t supported = peers_supported_version(node, at->id);
-        /* Only a message that arrived after `asked_ms` tells which cluster version the member
-         * supports now.  Since an earlier message, the member may have restarted with another
-         * release of Holdfast. */
+        /* The member may have restarted with another release of Holdfast since we last heard from
+         * it.  So trust `supported` only if the member has sent a message after `asked_ms`, the
+         * time at which the request to raise the cluster version arrived. */
         bool has_answered = at->id == node->config.identity.id ||
                             (peer != NULL && peer->last_contact_ms > asked_ms);
         const char *name = at->name[0] != '\0' ? at->name : at->raft_addr;
@@ -481,8 +489,9 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
 /* ---- proposing */
 
 /* A new membership change must wait until the previous change is applied, and not just committed.
- * Applying a change records the ids of removed members, which must never be added again (pitfall
- * B37 in docs/internals/TESTING.md). */
+ * The id of a removed member is recorded only when the removal is applied.  Before that, a new
+ * change could add the same id again, which must never happen (pitfall B37 in
+ * docs/internals/TESTING.md). */
 bool plan_can_propose(const struct node *node)
 {
     bool committed;

@@ -34,10 +34,10 @@ bool plan_is_promotable(const struct node *node, raft_id id);
 /* Initialises the plan with the configuration that `change` asks for. If the request is invalid,
  * returns an error and sets plan->why. */
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
-/* Initialises a plan that raises the cluster version (MEMBER_FINALIZE).  Every member must have
- * confirmed its supported version since `asked_ms`, the time at which the request arrived.  If some
- * member has not been heard from since then, sets `*awaits_answers`, and a later call may give a
- * different result. */
+/* Initialises a plan that raises the cluster version (MEMBER_FINALIZE).  Each member states in its
+ * messages which version it supports.  Only messages received after `asked_ms`, the time of the
+ * request, count.  If some member has sent none yet, sets `*awaits_answers`, and the caller may try
+ * again later. */
 enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
                        bool *awaits_answers);
 /* Checks that the cluster has a working majority both before and after the membership change.  A
@@ -45,12 +45,12 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
  * appended after the change was requested.  Returns ERR_QUORUM_AT_RISK until a healthy majority of
  * the current voters and a healthy majority of the new voters have stored that entry. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof);
-/* Appends a no-op entry, so that a later plan_check_quorum can see which members still store new
- * entries.  `proof` is the first log index after the arrival of the membership request.  Does
- * nothing in any of these cases:
- *   - the log already has a no-op or configuration entry at or after `proof`;
- *   - the last no-op or configuration entry is uncommitted;
- *   - more than one log write is pending. */
+/* Appends a no-op entry as a test: a later plan_check_quorum looks at which members have stored it.
+ * `proof` is the first log index after the arrival of the membership request.
+ *
+ * No test entry is needed if the log already has a no-op or configuration entry at or after
+ * `proof`.  The function also does nothing while an earlier no-op or configuration entry is
+ * uncommitted, or while more than one log write is pending. */
 void plan_append_noop(struct node *node, raft_index proof);
 bool plan_has_learner_at(const struct node *node, const char *raft_addr);
 /* If the plan removes this node, which is the leader, starts a leadership transfer first.  That

@@ -27,9 +27,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* When this node refuses a peer, the text of the refusal begins with one of these words, which tell
- * the peer the reason.  Both nodes log that text, so it must make clear which of the two nodes it
- * is about. */
+/* When this node refuses a peer, it sends a message whose first word gives the reason.  These are
+ * the words.  Both nodes log the message, so write it such that a reader of either log can tell
+ * which node is meant. */
 static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
                   RECOVERED[] = "recovered", KNOWN[] = REFUSAL_KNOWN;
 
@@ -69,12 +69,12 @@ static bool has_other_incarnation(const struct node *node, const struct envelope
     return recorded != 0 && recorded != raft_incarnation_of(envelope->incarnation);
 }
 
-/* Returns true if the newest configuration in the log lists `raft_addr` as the address of a voter
- * other than this node.  An address to which a voter has moved since that configuration does not
- * count.
+/* Returns true if another voter has the address `raft_addr` in the log's newest configuration.
+ * Address changes that are not in that configuration are ignored.
  *
- * This node's own address is excluded because a peer that reports that address as its own is merely
- * misconfigured, for example with "localhost" on two machines. */
+ * Callers use this function to recognize a peer as one of the voters by its address.  This node's
+ * own address must not count.  A peer that reports the same address is merely misconfigured, for
+ * example with "localhost" on two machines. */
 static bool is_logged_address_of_other_voter(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
@@ -88,9 +88,9 @@ static bool is_logged_address_of_other_voter(const struct node *node, const char
 /* Adds an unknown sender to the table of peers, and returns the new peer.  Returns NULL if the
  * sender cannot be added.
  *
- * Also sends the new peer an empty message, so that the peer checks this node's identity.  If the
- * peer has recorded a different data directory for this node's id, the peer refuses the message,
- * and its refusal tells this node why. */
+ * Also sends the peer an empty message, to find out whether the peer accepts this node.  This node
+ * may have lost its data directory without knowing it.  A peer that remembers the old directory
+ * refuses the message and gives the reason, and so this node learns of the loss. */
 static struct peer *add_unknown_peer(struct node *node, const struct envelope *envelope)
 {
     struct peer *peer = NULL;
@@ -107,18 +107,17 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
 static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
-    /* The sender belongs to another cluster, but believes that this node is a member of that
-     * cluster.  The sender may be right if this node has founded an empty cluster alone, because
-     * this node may have lost its disk and restarted with its old flags.  To find out, connect to
-     * the sender.  The sender will refuse the connection, and the reason that it gives settles the
-     * question. */
+    /* The sender belongs to another cluster, but treats this node as a member.  If this node has
+     * founded a cluster alone, that may have been an accident: a member that loses its disk and
+     * restarts with its old flags can do so.  To find out, contact the sender.  Its refusal will
+     * say whether its cluster still lists this node (see refusals_take). */
     if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
     else if (refusals_is_lone_founder(node))
         add_unknown_peer(node, envelope);
-    /* The sender belongs to another cluster.  Check whether our cluster still lists the sender as a
-     * member.  Compare addresses as well as ids: the sender may have replaced the member that we
-     * list, and then has the same address but a new id. */
+    /* The sender belongs to another cluster, but our cluster may still list it as a member.  Either
+     * we know the sender's id, with a different data directory.  Or the sender has a new id, but
+     * runs at the address of one of our voters. */
     if (has_other_incarnation(node, envelope) ||
         (!configs_bootstrapping(node) &&
          is_logged_address_of_other_voter(node, envelope->raft_addr))) {
@@ -159,17 +158,20 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
 }
 
 /* If the message's sender was removed from the cluster, writes the reason for refusing it to `why`
- * and returns true.  The check applies even if the message was addressed to another node than this
- * one, because every member that the sender knew may have been replaced by now. */
+ * and returns true.
+ *
+ * The function ignores whom the message was addressed to.  All members that the sender knew may
+ * have been replaced by now.  If only those members could tell the sender of its removal, it would
+ * never find out. */
 static bool refuse_removed(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct peer *peer = peers_find(node, envelope->from);
     if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
         return false;
-    /* The sender uses the id of a removed member.  If a current voter with a different id is
-     * recorded at the sender's address, the sender is really that voter, and has lost its disk.  A
-     * node with an empty data directory derives its id from its address.  So it has got the id of
-     * the removed member that first had this address. */
+    /* The sender has the id of a removed member, but may be a current voter that has lost its disk.
+     * A node with an empty data directory derives its id from its address, and so gets the id of
+     * the first member that had this address.  So if a current voter is listed at the sender's
+     * address, report the changed data directory, not a removal. */
     if (is_logged_address_of_other_voter(node, envelope->raft_addr))
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory", REPLACED,
@@ -237,10 +239,11 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         snprintf(why, REFUSAL_MAX, "the sender has the id of this node");
         return VERDICT_REFUSED;
     }
-    /* Accept messages from unknown senders.  The sender may be the leader of a later configuration:
-     * "servers process incoming RPC requests without consulting their current configurations"
-     * (thesis 4.1).  It may also be a removed member that has not learned of its removal (case B10
-     * in docs/internals/TESTING.md). */
+    /* Do not refuse a sender just because it is missing from our configuration.  The sender may be
+     * the leader of a later configuration: "servers process incoming RPC requests without
+     * consulting their current configurations" (thesis 4.1).  This also lets in a removed member
+     * that refuse_removed did not recognise.  Raft must tolerate its messages (case B10 in
+     * docs/internals/TESTING.md). */
     struct peer *peer = peers_find(node, envelope->from);
     if (peer == NULL)
         peer = add_unknown_peer(node, envelope);

@@ -33,8 +33,12 @@ bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster)
 }
 
 /* Returns true if this node certainly has no client data, and so has nothing to lose by stopping.
- * For a node that has founded a cluster alone, this is certain only after it has caught up from a
- * restart.  Until then, its log may hold writes that its state does not show yet. */
+ * There are two such cases:
+ *
+ *   - The cluster is still forming, and was not restored from a backup.
+ *   - This node has founded a cluster alone, and its state shows no write to a key, and no role
+ *     or token.  After a restart, the node must catch up first, because its log may hold writes
+ *     that its state does not show yet. */
 static bool has_no_data(const struct node *node)
 {
     if (configs_bootstrapping(node))
@@ -52,9 +56,9 @@ static bool refuses(const struct node *node, const struct peer *peer)
 /* Returns true if `peer` counts as a voter when we check whether a majority of the voters has
  * rejected this node as removed or replaced.
  *
- * A removed node may have received nothing after the joint configuration that removes it.  In a
- * joint configuration, only the voters of the new half count.  If this node has lost its state, it
- * has no configuration, so every member that it remembers counts. */
+ * The last configuration that a removed node receives may be the joint one that removes it.  So the
+ * check uses only the new voters of a joint configuration, as if the change had finished.  A node
+ * that has lost its state has no configuration, and counts every member that it remembers. */
 static bool counts_as_voter(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -108,9 +112,9 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
     /* REFUSAL_KNOWN means that the peer is in a different cluster than this node, and that the
      * peer's cluster still lists this node as a member.
      *
-     * That is normal after `holdfast recover` or `restore` on this node.  But it also happens when
-     * this node has lost its disk, and so has no data or has founded a new cluster alone.  Only in
-     * those two cases does the refusal count as a sign that this node was replaced. */
+     * That is normal after `holdfast recover` or `restore` on this node, so we usually ignore it.
+     * But if this node has no data, or has founded a cluster alone, it may have lost its disk and
+     * started afresh.  Then we treat REFUSAL_KNOWN like REFUSAL_REPLACED. */
     bool says_replaced = begins_with(*why, REFUSAL_REPLACED) ||
                          ((is_founder || is_empty) && begins_with(*why, REFUSAL_KNOWN));
     if (peer == NULL || !(says_removed || says_replaced))

@@ -4,17 +4,18 @@
  *
  * A peer may be faulty, so a single peer must not be able to stop a node that has data:
  *
- *     if this node                         and is rejected by         then it
- *     has no data yet                      any peer                   stops
- *     founded a cluster alone, has data    any peer, for a while      becomes disputed
- *     is any other member                  a majority of the voters   stops
+ *       if this node                         and is rejected by         then it
+ *       has no data yet                      any peer                   stops
+ *       founded a cluster alone, has data    any peer                   becomes disputed
+ *       is any other member                  a majority of the voters   stops
  *
  * A *disputed* node serves no clients, but keeps running.  It contacts the rejecting peer every
  * second, and serves again once the rejections have ended.
  *
- * The second row covers this case.  Node A founds a cluster alone, and B and C join later.  A then
- * loses its disk and restarts with its old flags, so it founds a second cluster.  A may accept a
- * write there before B or C contacts it. */
+ * An example of the second row: node A founds a cluster alone, and B and C join later.  A loses its
+ * disk and restarts with its old flags, so it founds a second cluster and accepts a write.  Then B
+ * rejects A.  A now has data, so B alone must not stop it.  But A must not go on serving a second
+ * cluster either. */
 #ifndef NODE_MEMBERSHIP_REFUSALS_H
 #define NODE_MEMBERSHIP_REFUSALS_H
 
@@ -22,9 +23,8 @@
 
 #include <holdfast/raft.h>
 
-/* When a node refuses a peer, the first word of its message gives the reason.  REFUSAL_REMOVED
- * means that the refused node was removed from the cluster.  holdfast/peer.h defines further
- * reasons. */
+/* A node that refuses a peer sends the peer a text whose first word is the reason.  This word
+ * means: "You were removed from the cluster."  holdfast/peer.h defines further reasons. */
 #define REFUSAL_REMOVED "removed"
 /* A refusal that begins with this word means: "My cluster lists you as a member, but you belong to
  * a different cluster." */
@@ -37,17 +37,17 @@ enum refusal_outcome {
     REFUSAL_PROVES_REPLACEMENT
 };
 
-/* Records that the peer `by` has refused to accept this node as a member, with the message `*why`.
- * Returns what follows from all recent refusals together, for example that this node was removed.
- * If the result is REFUSAL_PROVES_REMOVAL, `*why` is advanced past the message's first word,
- * "removed". */
+/* Call when the peer `by` has rejected this node as a member.  `*why` is the peer's explanation.
+ * One peer may be faulty, so the result also takes the recent rejections by other peers into
+ * account (see the table at the top of this file).  If the result is REFUSAL_PROVES_REMOVAL, `*why`
+ * is advanced past its first word, "removed". */
 enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **why);
-/* Call regularly.  Does nothing unless this node is *disputed*: a peer from another cluster rejects
- * its messages, saying that the other cluster lists this node as a member.  A disputed node serves
- * no clients.
+/* Call regularly.  Does nothing unless this node is *disputed*.  A node is disputed while a peer in
+ * another cluster rejects its messages, because the node is supposed to be a member of that other
+ * cluster.  A disputed node serves no clients.
  *
  * This function contacts the rejecting peers every second.  Once no peer has rejected this node for
- * a while, the node serves clients again. */
+ * REFUSAL_VALID_MS, the node serves clients again. */
 void refusals_run(struct node *node);
 
 /* Whether this node has founded an empty cluster alone, and is still that cluster's only member. */

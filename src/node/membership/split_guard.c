@@ -31,20 +31,22 @@
 static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
 
 struct split {
-    /* The time at which this process started, or at which this node last stopped being fenced
-     * (barred from serving; see split_guard.h).  When the node measures how long it has had no
-     * leader, it counts from this time at the earliest. */
+    /* The time that this node has spent without a leader is counted from this moment at the
+     * earliest.  It is set when the process starts, and again when the node stops being fenced
+     * (barred from serving clients; see split_guard.h). */
     uint64_t counting_from_ms;
-    /* The time since which this node has had a leader, ignoring gaps no longer than an ordinary
-     * election.  It is 0 if the node has not had a leader yet, or if the current gap is longer than
-     * that. */
+    /* The time at which this node's current period with a leader began, or 0 if there is no such
+     * period.  A change of leader does not end the period.  It ends only when the node has had no
+     * leader for longer than an ordinary election takes. */
     uint64_t serving_ms;
-    /* Identifies a newer cluster that was restored or recovered from this cluster's data while this
-     * cluster kept serving, as in a recovery drill.  Contact with that newer cluster never makes
-     * this node stop serving. */
+    /* Normally, a node may have to stop serving when it meets a newer cluster that was restored or
+     * recovered from its own.  But if its own cluster kept serving throughout, the recovery was
+     * only a drill (is_drill).  This field identifies the newer cluster of such a drill, so that
+     * this node never stops serving because of that cluster. */
     struct lineage drill;
-    /* The older or newer copy of this cluster that this node was last in contact with.  `holdfast
-     * recover` and `restore` create newer copies. */
+    /* `holdfast recover` and `restore` create a new cluster from an old cluster's data, and nodes
+     * of the two may then meet.  This describes the other cluster in this node's latest such
+     * contact.  That cluster may be the old one or the new one. */
     struct other_cluster other;
     uint64_t other_ms; /* The time of the last contact with `other`, or 0 if there has been none. */
     /* A restore or a recovery creates a newer copy of a cluster.  If a node of such a copy has
@@ -56,8 +58,9 @@ struct split {
     /* True if this node has logged that a newer (restored or recovered) copy of its cluster is
      * running, and has not yet logged that the copy is gone. */
     bool is_logged;
-    /* When this node stopped serving because it found a restored or recovered copy of its cluster
-     * running.  If the node has restarted since then, this is the time of the restart. */
+    /* The time at which this node stopped serving because it found a restored or recovered copy of
+     * its cluster running.  If the node has restarted since then, this is the time of the
+     * restart. */
     uint64_t fenced_ms;
     /* When a newer cluster (one restored or recovered from this cluster's data) last answered this
      * node.  If none has answered, this is the time at which this process started. */
@@ -72,9 +75,9 @@ static void note_other(struct node *node, const char *raft_addr, bool is_newer)
     split->other_ms = node_now(node);
 }
 
-/* Returns the other cluster that this node has run into, or NULL (see split_guard.h).  Unless this
- * node has stopped serving because of that cluster (`fenced`), the information can go out of date.
- * It expires after REFUSAL_VALID_MS, or when a member of our own cluster is heard from at the other
+/* Returns the other cluster that this node has run into, or NULL (see split_guard.h).  If this node
+ * has stopped serving because of that cluster (`fenced`), the result never expires.  Otherwise it
+ * expires after REFUSAL_VALID_MS, or as soon as one of our own members is heard from at the other
  * cluster's address. */
 const struct other_cluster *split_other_cluster(const struct node *node)
 {
@@ -92,13 +95,13 @@ const struct other_cluster *split_other_cluster(const struct node *node)
 
 /* ---- on a member of the new cluster */
 
-/* This node is refusing a peer from another cluster, and `why` holds the text of the refusal.  If
- * this node's cluster was recovered or restored, appends the id of the original cluster and the
- * time of the recovery or restore.  A member of the old cluster learns from these that its cluster
- * has been replaced.
+/* This node is refusing a peer from another cluster, with the text in `why`.  The peer may belong
+ * to the old cluster from which ours was recovered or restored, and may have to stop serving.  To
+ * let the peer find out, append our lineage to `why`: the id of the cluster that the data first
+ * came from, and the time of the recovery or restore.
  *
- * A restored cluster that is still waiting for its initial members appends nothing, because it
- * cannot serve yet. */
+ * Nothing is appended while our cluster still waits for its initial members.  Our cluster cannot
+ * serve yet, so the old cluster has no reason to stop. */
 void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct lineage *lineage = &node->config.identity.lineage;
@@ -113,9 +116,13 @@ void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 
 /* ---- on a member of the old cluster */
 
-/* Whether the peer is a voter, and this node connects to it at the address that the cluster has
- * recorded. An address that the peer has only claimed in a message is not trusted, because a copy
- * of the peer's data directory may be running there. */
+/* Returns true if the peer is a voter, and `peer->raft_addr` is the address that the cluster has on
+ * record for that voter.
+ *
+ * The two addresses can differ, because `peer->raft_addr` follows whatever the peer's messages
+ * claim.  Those messages may come from a copy of the voter's data directory that was started
+ * elsewhere.  A newer cluster at the copy's address does not show that the real voter has left this
+ * cluster. */
 static bool is_voter_at_configured_address(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -161,12 +168,12 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
 }
 
 /* `holdfast recover` or `holdfast restore` has created a newer cluster from this cluster's data.
- * Returns true if this node's cluster was already serving at that time, and has served ever since.
- * In that case it never lost its majority, so the recovery was only a drill.
+ * Returns true if this cluster has been serving since before the newer one was created.  This
+ * cluster then never lost its majority, so the recovery was only a drill.
  *
- * The test compares the wall clocks of two machines.  A wrong clock does limited harm.  It can
- * mislead only a member that has a leader, and that member still raises an alarm about the newer
- * cluster. */
+ * The test compares the wall clocks of two machines, so a wrong clock can make a real recovery look
+ * like a drill.  The harm is limited: the test is made only while this cluster is serving anyway,
+ * and this node raises an alarm about the newer cluster even in a drill. */
 static bool is_drill(const struct node *node)
 {
     const struct split *split = node->split;
@@ -217,14 +224,15 @@ static void end_fence(struct node *node, const char *reason)
     log_info("this node is no longer fenced", "why=\"%s\"", reason);
 }
 
-/* Returns true if a voter of this node's cluster is back at the address where the newer (recovered
- * or restored) cluster was found.  Two conditions must hold.
+/* A newer cluster (recovered or restored from our data) was found at `superseded_at`, the address
+ * of one of our voters.  Returns true if our own voter runs at that address again.
  *
- * First, the voter must have answered a status report on a connection that this node opened.  An
- * incoming connection proves nothing, because it can claim any address.
+ * The evidence is that the voter has answered one of our status reports, on a connection that this
+ * node opened.  An incoming connection would prove nothing, because it can claim any address.
  *
- * Second, the voter's answer must have come more than an election timeout after the newer cluster
- * last answered.  Otherwise the newer cluster might still be running at another voter's address. */
+ * The newer cluster might still be running at another voter's address, and would then keep
+ * answering us.  So the voter's answer counts only if the newer cluster had been silent for more
+ * than an election timeout by then. */
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
@@ -262,23 +270,24 @@ static void review_fence(struct node *node)
         node->split->superseded_at[0] = '\0';
         node->modes.abstains = false;
     } else if (does_majority_serve(node)) {
-        /* The restored or recovered cluster that made this node stop serving may still be running,
-         * so leave `abstains` set.  This node then stays out of elections until split_run sees that
-         * the node's own cluster has a stable leader. */
+        /* Serve again, but leave `abstains` set, so that this node does not vote yet.  The restored
+         * or recovered cluster may still be running, and this node must not help to elect a new
+         * leader alongside it.  split_run clears `abstains` once this node itself has seen a stable
+         * leader. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }
 
-/* Decides whether this node keeps serving or is fenced (stops voting and serving), after a newer
- * cluster has answered it.  A newer cluster is one that was restored or recovered from this node's
- * cluster, and may have replaced it.
+/* `holdfast recover` or `restore` may have replaced this node's cluster by a newer one.  Once this
+ * node has met such a newer cluster, this function decides whether the node keeps serving, or is
+ * fenced (stops voting and serving).
  *
- * The node keeps serving only if its own cluster has a stable leader.  That takes two conditions,
- * where T is the longest time that an election may take:
- *   - The leader was elected at least T ago.  This rules out a leader that was elected only
- *     when a partition healed, just before the newer cluster answered.
- *   - There is still a leader T after the newer cluster first answered.  This rules out a dead
- *     leader whose absence this node has not noticed yet.
+ * The node keeps serving only if its own cluster is evidently still in use.  That takes two
+ * conditions, where T is the longest time that an election may take:
+ *   - Its cluster has had a leader for at least T.  A more recent leader proves nothing: the old
+ *     members may have just come back from the outage that led to the recovery.
+ *   - There is still a leader T after the node first met the newer cluster.  This rules out a
+ *     dead leader whose absence this node has not noticed yet.
  *
  * This function needs no timer, because the status reports wake the event loop every second. */
 void split_run(struct node *node)

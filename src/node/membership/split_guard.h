@@ -5,26 +5,24 @@
  * and grant the same locks.  To prevent that, an old member *fences* itself: it keeps running, but
  * serves no clients, and exchanges only status reports with its peers.
  *
- * An old member finds the new cluster when it connects to the configured address of one of its
- * voters, and a node of the new cluster refuses the connection.  The refusal says which cluster the
- * new one was made from, and when (struct lineage).  The old member ignores a cluster that is older
- * than its own, or unrelated.  It also ignores incoming connections, so a copy of the cluster at
- * other addresses has no effect.
+ * An old member finds the new cluster by connecting to the configured address of an old voter.  If
+ * a node of the new cluster runs there now, that node refuses the connection.  The refusal says
+ * which cluster the new one was made from, and when (struct lineage).  The old member ignores a
+ * cluster that is older than its own, or unrelated.  It also ignores incoming connections, so a
+ * copy of the cluster at other addresses has no effect.
  *
- * What the old member then does depends on the state of the old cluster:
+ * The old member then raises an alarm, and follows the first rule that applies.  T is the longest
+ * time that an election may take.
  *
- *   - The old cluster has been serving since before the recovery.  Then the recovery was only a
- *     rehearsal (a *drill*).  The member raises an alarm, but does not fence itself.
- *   - The old cluster has had a leader for longer than an election takes.  The member raises
- *     an alarm, and votes as usual.
- *   - The old cluster's leader is new or unknown.  The member does not vote.  If the member is
- *     itself that new leader, it fences itself.
- *   - The old cluster has had no leader for longer than an election takes.  The member fences
- *     itself.
+ *   1. The old cluster has been serving since before the recovery.  Then the recovery was only
+ *      a rehearsal (a *drill*), and the member carries on.
+ *   2. The old cluster has had a leader for at least T.  The member carries on.
+ *   3. The old cluster has had no leader for at least T.  The member fences itself.
+ *   4. Otherwise the leader is new or unknown.  The member stops voting.  If the member is
+ *      itself the new leader, it fences itself.
  *
- * The member records a drill on disk, so that this new cluster never causes a fence later.  It does
- * so once the old cluster has kept its leader for the duration of an election, counted from the new
- * cluster's first refusal.
+ * If rule 1 still applies T after the first refusal, and there is a leader, the member records the
+ * drill on disk.  That new cluster can then never cause a fence.
  *
  * The member also records a fence on disk, because the new cluster may be unreachable at the next
  * start.  The fence ends with `holdfast resume`, or when the other old members show that it was a
@@ -54,19 +52,22 @@ void split_run(struct node *node);
  * recovery or restore.  From these, the peer can tell whether its own cluster has been
  * superseded. */
 void split_refuse(struct node *node, const struct envelope *envelope, char *why);
-/* Call this when the remote node at the address of the peer `by` has refused this node's messages,
- * with the reason `why`.  Checks whether the remote node belongs to a newer cluster that was
- * recovered or restored from this node's cluster. */
+/* Call this when a message to the peer `by` was refused.  `why` is the text of the refusal.  The
+ * text may show that the peer's address now belongs to a newer cluster, recovered or restored from
+ * this node's cluster.  If so, the function logs and records that conflict, and this node may stop
+ * serving. */
 void split_on_refused(struct node *node, raft_id by, const char *why);
 
 /* Returns true if this node has a leader, and has had one for longer than an election takes.  The
  * node includes the result in the status reports that it sends to its peers. */
 bool split_has_lasting_leader(const struct node *node);
 
-/* Returns the cluster that conflicts with this node's own because one of the two was restored or
- * recovered from the other, or NULL if there is none.  The other cluster counts only if one side
- * has recently refused the other's connections, or if this node has stopped serving ("is fenced")
- * because of it. */
+/* A restore or a recovery creates a new cluster from an old one, and both may end up running.  If
+ * this node belongs to one of the two and has run into the other, returns the other cluster.
+ * Otherwise returns NULL.
+ *
+ * The result goes back to NULL some time after the last contact with the other cluster.  But it
+ * stays set for as long as that cluster keeps this node from serving (the node is "fenced"). */
 const struct other_cluster *split_other_cluster(const struct node *node);
 
 #endif

@@ -19,9 +19,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The reports that this node has received about survivors.  A survivor is a member of an earlier
- * cluster.  It has found that a new cluster now runs at the address of one of the earlier cluster's
- * voters.
+/* The reports that this node has received about survivors.  Suppose that some voters lose their
+ * disks, restart, and form a new, empty cluster.  A member that still has the old cluster's data is
+ * then a *survivor* (survivors.h).
  *
  * Most nodes never get such a report, so this struct is allocated when the first report arrives. */
 struct survivors {
@@ -35,10 +35,9 @@ struct survivors {
 
 /* ---- has another cluster taken over the address of one of this node's voters? */
 
-/* Returns true if this node currently uses `raft_addr` to reach a voter.  The address need not be
- * recorded in the log: it may merely be one that the voter has stated in a message.  That is
- * reliable enough here, because this file only raises an alarm.  In contrast, split_guard.c can
- * stop this node from serving, so it trusts only addresses from the log. */
+/* Returns true if this node currently uses `raft_addr` to reach a voter.  The address may come from
+ * the log, or only from a message of that voter.  An address from a message is less reliable, but a
+ * mistake here can at worst raise a false alarm. */
 static bool is_current_address_of_voter(const struct node *node, const char *raft_addr)
 {
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
@@ -51,9 +50,9 @@ static bool is_current_address_of_voter(const struct node *node, const char *raf
  * cluster.
  *
  * A matching cluster id does not prove membership.  That id is computed from the founding members'
- * addresses, so a new cluster on the same addresses has the same id.  The occupant is therefore
- * also an outsider if its member id is recorded with another data directory (incarnation), or
- * belongs to a removed member.  Neither can happen within one cluster. */
+ * addresses, so a new cluster on the same addresses has the same id.  So check two more things: a
+ * real member runs on the data directory (incarnation) that is recorded for its member id, and has
+ * not been removed. */
 static bool is_outsider(const struct node *node, const struct occupant *occupant)
 {
     raft_incarnation recorded = configs_incarnation(node, occupant->id);
@@ -65,17 +64,18 @@ static bool is_outsider(const struct node *node, const struct occupant *occupant
 /* `occupant` is the node that answers at the address of one of this cluster's voters.  Returns true
  * if it belongs to a second cluster that should be reported.
  *
- * A single wiped or removed node does not count as a cluster, because it has no leader, and stops
- * when the members refuse it.  A running cluster that `holdfast recover` or `holdfast restore` has
- * created does not count either, because split_guard.c handles that case. */
+ * A cluster that has finished bootstrapping is reported only if it has a leader.  An occupant
+ * without a leader may be just one wiped or removed node, which will stop when the members refuse
+ * it.  A cluster with a leader is still not reported if it has another id and comes from `holdfast
+ * recover` or `holdfast restore` (`has_lineage`).  split_guard.c handles that case. */
 static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
 {
     if (!is_outsider(node, occupant))
         return false;
     if (occupant->bootstrapping)
-        /* The cluster of `occupant` is still forming.  Report it only if it was created by a
-         * restore or a recovery (`has_lineage`), because it may then be waiting for this node to
-         * join. */
+        /* The occupant's cluster is still forming.  It counts as a rival only if it comes from a
+         * restore or a recovery (`has_lineage`).  Such a cluster may be stuck waiting for this node
+         * to join, which the operator should be told. */
         return occupant->has_lineage;
     bool has_other_id = occupant->cluster != node->config.identity.cluster;
     return occupant->has_leader && !(has_other_id && occupant->has_lineage);
@@ -117,9 +117,11 @@ static void log_alarm(const struct node *node, const struct survivor *survivor)
                   "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
 }
 
-/* Records a report from a survivor: a member of an earlier cluster that has found a new cluster
- * running at the earlier one's addresses.  The latest report of each raft address is kept.  A
- * cluster has at most MEMBERS_MAX members, so reports from more addresses than that are ignored. */
+/* Records a report about a survivor.  A survivor is a member of an earlier cluster, and has found
+ * that a new cluster now runs at a voter's address.
+ *
+ * Only the latest report for each survivor's raft address is kept.  The table has room for
+ * MEMBERS_MAX survivors, as many as a cluster can have members.  Further survivors are ignored. */
 void node_note_survivor(struct node *node, const struct survivor *survivor)
 {
     if (node->survivors == NULL)
@@ -139,14 +141,14 @@ void node_note_survivor(struct node *node, const struct survivor *survivor)
     }
 }
 
-/* `report` says that a second cluster exists besides this node's own.  Returns true if the report
- * should be dropped.  That happens in two cases:
- *   - The report has not been repeated in time, and has expired.
- *   - A member of this node's cluster now runs at the second cluster's address.  The conflict is
- *     then resolved, and `holdfast doctor` should stop reporting it.
+/* `report` says that a node of another cluster runs at some address.  Returns true if the report
+ * should be dropped, for either of these reasons:
+ *   - The report has not been repeated within REFUSAL_VALID_MS.
+ *   - Since the report, this node has heard from a member of its own cluster at that address.
+ *     So the other cluster's node is no longer there.
  *
- * The second case does not apply while this node is bootstrapping.  It has not recorded the ids of
- * the members' data directories yet, so it would mistake the second cluster's node for a member. */
+ * A bootstrapping node cannot rely on the latter.  It has not recorded the ids of the members' data
+ * directories yet, so it would mistake the other cluster's node for a member. */
 static bool is_obsolete(const struct node *node, const struct survivor_report *report)
 {
     const struct survivor *survivor = &report->survivor;

@@ -5,8 +5,8 @@
  * disks, and restart before D and E do.  With their old flags they form a new, empty cluster, which
  * even has the same cluster id.  D and E are the *survivors*: they have the data, but no majority.
  *
- * A member also becomes a survivor if it keeps its data directory while the other members restore a
- * backup for a second time.
+ * A member can also become a survivor if it keeps its old data directory while a backup is restored
+ * on the other members.
  *
  * Only a survivor can detect the new cluster, because only its log records which data directories
  * the voters had before.  When a voter is silent, the survivor asks which node now runs at the
@@ -26,9 +26,10 @@
 /* Drops outdated reports about survivors (members of an earlier cluster that still have its data).
  * If that ends the alarm `split`, which warns of a second cluster, logs a message. */
 void survivors_run(struct node *node);
-/* Returns true if the alarm `split` should be raised.  That is so if a member of an earlier cluster
- * has recently reported that a new cluster now runs at the address of one of its voters, and has
- * elected a leader. */
+/* Returns true if the alarm `split`, which warns of a second cluster, should be raised.  A new
+ * cluster may have formed at the addresses of an earlier cluster's voters.  The remaining members
+ * of the earlier cluster are called survivors.  The alarm is due if a survivor has recently
+ * reported that the new cluster has a leader. */
 bool survivors_alarm_is_due(const struct node *node);
 /* Copies the known survivors (members of an earlier cluster that still have its data) to `out`,
  * which must have MEMBERS_MAX elements.  Returns their number. */

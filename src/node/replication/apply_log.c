@@ -34,9 +34,9 @@ enum {
      * most IDLE_FLUSH_MS. */
     IDLE_FLUSH_PART = 10,
     IDLE_FLUSH_MS = 500,
-    /* A flush rewrites about ten pages, however little has changed.  So to spare the disk, an idle
-     * node limits how often it flushes less than SMALL_FLUSH_BYTES.  It may do so SMALL_FLUSH_BURST
-     * times in a row, but on average only once per flush interval. */
+    /* A flush with less than SMALL_FLUSH_BYTES of changes counts as small.  Even a small flush
+     * rewrites about ten pages.  To spare the disk, an idle node makes at most SMALL_FLUSH_BURST
+     * small flushes in quick succession, and on average only one per flush interval. */
     SMALL_FLUSH_BYTES = 64 * 1024,
     SMALL_FLUSH_BURST = 4,
     /* After a crash, all entries since the last flush are applied again. These limits force a flush
@@ -59,8 +59,9 @@ struct applying {
     /* The time from which --flush-interval counts: when the last flush ended, or when an entry was
      * last applied to an empty write buffer. */
     uint64_t unsaved_ms;
-    /* Small flushes are rate-limited by a token bucket of size SMALL_FLUSH_BURST.  This is the time
-     * at which the bucket is full again. */
+    /* Limits how often an idle node makes a small flush.  The node has an allowance of
+     * SMALL_FLUSH_BURST such flushes, and regains one per flush interval.  This is the time at
+     * which it will have the whole allowance again. */
     uint64_t refilled_ms;
     /* The flush in progress, or NULL.  It contains the changes of the entries up to `job_applied`.
      * The job is passed to the writer thread only once the local log has those entries on disk, and
@@ -233,8 +234,9 @@ uint64_t apply_deadline(const struct node *node)
      * threads wake the node when they finish. */
     if (applying->job != NULL || !modes_can_flush(node) || !statemachine_unsaved(node->sm))
         return UINT64_MAX;
-    /* The first flush of the state is urgent.  If a newly joined node restarted before that flush,
-     * it would not know its cluster. */
+    /* Do the state's first flush at once.  At startup, a node reads the cluster's configuration
+     * from the state's file.  A newly joined node that restarted before its first flush would find
+     * no configuration there. */
     bool is_first = statemachine_durable(node->sm) == 0;
     if (is_first || node->modes.stopping || flush_is_due(node) || statemachine_urgent(node->sm) ||
         is_flush_demanded(node) || space_wants_flush(node) || is_replay_too_long(node))
@@ -252,9 +254,9 @@ void apply_flush(struct node *node)
         if (is_flush_small(node) && node_now(node) >= idle_deadline(node))
             applying->refilled_ms =
                 max_u64(applying->refilled_ms, node_now(node)) + node->config.flush_ms;
-        /* The state records whether this node requires authentication and TLS between peers.  Store
-         * those settings again with every flush, because installing a snapshot overwrites them with
-         * the settings of the node that sent the snapshot. */
+        /* The state records this node's security settings (enum recorded_protection).  Installing a
+         * snapshot replaces them with the settings of the snapshot's sender, so set them again
+         * before every flush. */
         statemachine_set_protections(node->sm, node->config.protections);
         applying->job = statemachine_seal(node->sm, &applying->job_applied);
         applying->replay_bytes = 0;

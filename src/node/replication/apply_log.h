@@ -16,7 +16,8 @@
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_compaction.h>
 
-/* Call at startup, and again when a snapshot has replaced the state. */
+/* Prepares the node to apply entries to its current state.  Call at startup, and again when a
+ * snapshot has replaced the state. */
 void apply_start(struct node *node);
 /* Called after each entry has been applied. The arguments are valid only during the call. */
 typedef void apply_fn(struct node *node, const struct record *record,

@@ -13,20 +13,22 @@
 
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
-    /* The most bytes that one unit of processor time (`node->work`, about 50 ns) can add to the
-     * memory that a flush needs.  This counts the changes that are added to the write buffer in
-     * that time, and the LMDB pages that will hold those changes. */
+    /* Applying entries fills the write buffer, and flushing that buffer takes more memory for LMDB
+     * pages.  One unit of work (about 50 ns of processor time) adds at most this many bytes to the
+     * two together.  Dividing the memory that is left by this number gives the work that may still
+     * be done. */
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES,
 };
 
 /* Thresholds for the memory needed to buffer and flush new changes, not counting the changes of a
  * flush that is already running.  Each threshold is in eighths of --write-buffer. */
 enum {
-    /* At this size, the deletion of old key versions pauses while an earlier flush is still
-     * running. */
+    /* At this size, the node stops deleting compacted versions of keys.  This threshold applies
+     * only while a flush is running. */
     SWEEP_DURING_FLUSH_EIGHTHS = 3,
-    FLUSH_DUE_EIGHTHS = 5,     /* At this size a flush is due. */
-    OPEN_PART_MAX_EIGHTHS = 6, /* At this size, the node stops applying log entries. */
+    FLUSH_DUE_EIGHTHS = 5, /* At this size a flush is due. */
+    /* Applying entries stops when new changes need this many eighths of --write-buffer. */
+    OPEN_PART_MAX_EIGHTHS = 6,
 };
 
 static uint64_t eighths_of_budget(const struct node *node, unsigned eighths)
@@ -48,10 +50,11 @@ static uint64_t memory_bytes(const struct node *node, const struct buffer_usage 
     return buffer->bytes + new_pages_bytes + rewritten_bytes(node, buffer) + read_to_free_bytes;
 }
 
-/* Returns how much of the budget `work` may be spent without overfilling the write buffer.  The
- * open part of the buffer, which takes new changes, may use only three quarters of --write-buffer.
- * The last quarter is left for the changes that are applied while the first three quarters are
- * being flushed. */
+/* `work` is a budget of processor time for tasks that add changes to the write buffer.  Returns
+ * that budget, reduced so that the tasks cannot overfill the buffer.
+ *
+ * The changes that wait for a flush (`open`) may take only three quarters of --write-buffer.  Once
+ * they are being flushed (`sealed`), the last quarter is then still free for new changes. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -66,9 +69,9 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
 
 /* Returns how much of the time budget `work` may be spent on a sweep, the deletion of old versions.
  *
- * An unlimited sweep would keep the write buffer full, and clients' writes would then wait for one
- * flush after another.  So a sweep stops at the buffer size at which a flush is due.  While a flush
- * is running, the sweep stops earlier, at half the size that clients' writes may reach. */
+ * A sweep's deletes take up room in the write buffer.  If they filled the buffer, clients' writes
+ * would wait for one flush after another.  Clients' writes may fill 6/8 of --write-buffer.  A sweep
+ * pauses at 5/8, where a flush becomes due, or at 3/8 while a flush is running. */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -81,12 +84,12 @@ uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
     return left == 0 ? 0 : flush_limit_work(node, min_u64(work, 1 + rows * WORK_ROW_MIN));
 }
 
-/* A flush is due when the write buffer's memory runs short.  It is also due when most of the data
- * to flush would be appended to the history.
+/* A flush is due when the write buffer's memory runs short, or when further waiting gains little.
  *
- * Delaying a flush saves disk writes only if the same existing pages change again meanwhile.
- * Appended pages are written only once in any case, so for them a delay would just make the flush
- * longer. */
+ * Waiting pays off for existing pages: if a page changes many times before the flush, it is still
+ * written only once.  New rows of the history gain nothing, because they are appended to fresh
+ * pages, and collecting more of them only makes the flush longer.  So a flush is also due once the
+ * appended bytes exceed both APPENDED_FLUSH_BYTES and the size of the existing pages to rewrite. */
 bool flush_is_due(const struct node *node)
 {
     struct buffer_usage open, sealed;

@@ -15,16 +15,17 @@ void promise_start(struct node *node);
  * time that this node may promise.  After a restart, the node must wait this long before it
  * votes. */
 uint32_t promise_longest_ms(const struct node *node);
-/* Saves the configured minimum election timeout to disk as the new value of promise_longest_ms, if
- * the two differ.  A higher value is saved at once.  A lower value is saved only after the promises
- * that this node made before its restart have expired. */
+/* Brings promise_longest_ms in line with the configured minimum election timeout, by saving that
+ * timeout to disk.  A higher value is saved at once.  A lower value is saved only after the
+ * promises from before this node's restart have expired.  Otherwise a second restart could make the
+ * node vote while one of those promises still holds. */
 void promise_update_longest(struct node *node, uint64_t now_ms);
 /* Rewrites the stored value of promise_longest_ms without changing it, unless such a write is
  * already pending.  probation.c needs this harmless write to measure the speed of an otherwise idle
  * disk. */
 void promise_save_again(struct node *node);
-/* Tells leader_promise.c that a write to the Raft log has finished.  Call this for every write.
- * The function ignores jobs that other modules submitted. */
+/* Call for every finished write to the Raft log.  If `job` has stored a value for
+ * promise_longest_ms, that value now takes effect.  Other jobs are ignored. */
 void promise_saved(struct node *node, const struct log_job *job);
 
 #endif

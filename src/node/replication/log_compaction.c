@@ -1,12 +1,13 @@
 /* log_compaction.c - decides how much of the log is kept, and drops the rest.
  *
- * An entry may be dropped only when the state's file durably contains its effects. Up to --log-keep
- * such entries are kept anyway, so that a follower that lags a little needs no snapshot. The index
- * up to which entries are dropped is the *goal*.
+ * An entry may be dropped only when the state's file durably contains its effects.  Up to
+ * --log-keep such entries are kept anyway, so that a follower that lags a little needs no snapshot.
+ * Up to twice as many are kept if a reachable follower still needs them.  The index up to which
+ * entries are dropped is the *goal*.
  *
- * Example: the state's file has the entries up to 9000, and 1000 are to be kept, so the goal is
- * 8000. A reachable follower that has stored only 7500 lowers the goal to 7500. A follower at 6000
- * is too far behind, and will get a snapshot.
+ * Example: the state's file has the entries up to 9000, and --log-keep is 1000, so the goal is
+ * 8000.  A reachable follower that has stored only 7500 lowers the goal to 7500.  A follower below
+ * 7000 is too far behind, and will get a snapshot.
  *
  * The log is shortened in small steps that share a transaction with new entries (log_writer.c), so
  * no client waits for a large deletion. */
@@ -38,8 +39,8 @@ enum {
     /* A reachable follower may still need entries that the log would normally drop.  For that
      * follower, the log keeps up to FOLLOWER_KEEPS times its normal number of entries. */
     FOLLOWER_KEEPS = 2,
-    /* Old entries are dropped in batches.  The minimum size of a batch is the number of retained
-     * entries divided by GOAL_STEP_PART, but no more than GOAL_STEP_MAX. */
+    /* Old entries are dropped in batches.  A batch must reach 1/GOAL_STEP_PART of the number of
+     * entries that the log normally keeps, or GOAL_STEP_MAX entries, whichever is less. */
     GOAL_STEP_PART = 10,
     GOAL_STEP_MAX = 10000,
     /* The average size of an entry counts as unknown while the log has fewer entries than this. */
@@ -114,9 +115,10 @@ static void move_goal(struct node *node)
     struct compaction *c = node->compaction;
     const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable(node->sm);
-    /* Recompute `goal`, the index up to which the log may be compacted, only after a flush of the
-     * state or a new measurement of free disk space.  Disk space is measured periodically, so
-     * `goal` also advances soon after a lagging follower has caught up. */
+    /* `goal` is the index up to which the log may be compacted.  Recompute it only after a flush of
+     * the state or a new measurement of free disk space.  A lagging follower that catches up also
+     * lets `goal` advance.  That needs no check of its own, because disk space is measured
+     * periodically anyway. */
     if (durable == c->checked_durable && sample->at_ms == c->checked_sample_ms)
         return;
     c->checked_durable = durable;
@@ -169,10 +171,9 @@ void compact_run(struct node *node)
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
     raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
-    /* Old entries are dropped in steps, and the term of each step's last entry must be known.  But
-     * the Raft core remembers only a limited number of terms, so it may have forgotten the terms of
-     * the entries before `core_base`.  If this step would end among those entries, extend it to
-     * `core_base`. */
+    /* Each step drops the entries up to `last`, and must record the term of the entry `last`.  But
+     * the Raft core remembers only a limited number of terms, and knows none before `core_base`.
+     * So extend the step to `core_base`, provided that this does not pass the goal. */
     raft_index core_base = raft_first_index(node->raft) - 1;
     if (last < core_base && core_base <= c->goal)
         last = core_base;

@@ -6,8 +6,8 @@
 
 #include <holdfast/raft.h>
 
-/* Call at startup, and again after a snapshot was installed.  `base` is the index just before the
- * log's first entry. */
+/* Resets the progress of log compaction.  Call at startup, and again after a snapshot was
+ * installed.  `base` is the index just before the log's first entry. */
 void compact_start(struct node *node, raft_index base);
 /* Drops a batch of the oldest entries, if the log holds more entries than it needs to keep. */
 void compact_run(struct node *node);

@@ -134,8 +134,8 @@ void log_writer_stop(struct node *node)
 
 static void attach_drop(struct log_writer *w, struct log_job *job)
 {
-    /* A deletion of old log entries (a drop) may be scheduled.  If `base` is already set, this job
-     * installs a snapshot, which deletes more entries than the drop would.  So cancel the drop. */
+    /* A job that already has a `base` installs a snapshot.  That deletes more old entries than the
+     * pending deletion up to `drop_index` would, so cancel the pending deletion. */
     if (job->base != 0)
         w->drop_index = 0;
     if (w->drop_index == 0 || w->is_drop_in_flight)
@@ -157,8 +157,8 @@ void log_writer_accept(struct node *node, struct log_job *job)
                                   .since_ms = node_now(node) };
     if (job->first > 0) {
         write->last = job->first + job->n - 1;
-        /* A job with `first` set but without entries is the installation of a snapshot.  It
-         * replaces the whole log, so drop all entries from `tail`. */
+        /* A job with `first` set but without entries installs a snapshot, which replaces the whole
+         * log.  So empty `tail`, the in-memory copy of the log's newest entries. */
         if (job->n == 0)
             tail_truncate(&w->tail, 0);
         tail_truncate(&w->tail, job->first);

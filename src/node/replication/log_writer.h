@@ -50,8 +50,9 @@ void log_writer_drop(struct node *node, raft_index base, raft_term base_term);
 /* Returns true if log_writer_drop has scheduled a deletion that has not yet been passed to the
  * writer thread. */
 bool log_writer_is_dropping(const struct node *node);
-/* Submits the deletion that log_writer_drop has scheduled as a separate write, if no other log
- * write is pending.  Call this at the end of a loop iteration. */
+/* Call this at the end of a loop iteration.  A deletion that log_writer_drop has scheduled is
+ * normally carried out by the next log write.  If no log write is pending, this function submits a
+ * write just for the deletion. */
 void log_writer_flush(struct node *node);
 
 /* Calls `fn` with each record from the index `first` on, until `fn` returns false or the log ends.

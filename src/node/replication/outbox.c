@@ -72,11 +72,13 @@ static void append_flush(struct append *append)
     append->frame_bytes = 0;
 }
 
-/* Returns true if the append should end early, because it has reached PROBE_BYTES and is only a
- * probe.  The leader probes a follower while it does not know where their logs match.
+/* Returns true if the append is a probe and has reached PROBE_BYTES, so that the rest should not be
+ * sent.  A probe is an append that the leader sends while it does not know where the follower's log
+ * matches its own.
  *
- * As soon as the follower acknowledges the probe's first frame, the Raft core resends all entries
- * after that frame.  So sending those entries now as well would waste time on a slow link. */
+ * A large append travels as several frames.  When the follower acknowledges the first frame of a
+ * probe, the Raft core continues from the end of that frame.  Any further frames would thus be sent
+ * twice, which wastes time on a slow link. */
 static bool is_large_probe(const struct append *append)
 {
     struct raft_progress members[RAFT_MEMBERS_MAX];
@@ -124,8 +126,8 @@ static bool append_add(void *arg, raft_index index, struct slice record)
  * size.  On a slow link the queue would overflow and drop an append, which would make all later
  * appends useless.
  *
- * When the caller holds entries back, it stores the index before them in `peer->truncated_at`.
- * There, 0 means that nothing is held back, so an append with `prev` 0 must always be sent. */
+ * An append with `prev` 0 is never held back.  The caller records a held append by setting
+ * `peer->truncated_at` to `prev`, and a 0 in that field would mean that nothing is held back. */
 static bool is_congested(const struct node *node, const struct raft_msg *msg)
 {
     return msg->append.prev > 0 &&
@@ -248,9 +250,10 @@ static bool is_grant(const struct raft_msg *msg, bool pre)
 
 /* Sends the held messages whose log writes have become durable.
  *
- * A granted pre-vote is dropped if it was queued behind a real vote from this node.  The real vote
- * was slow to reach the disk, so the candidate timed out and asked for pre-votes again.  The real
- * vote is now about to elect a leader, and the pre-vote would help to depose that leader. */
+ * If this node's vote is slow to reach the disk, the candidate may time out and ask for pre-votes
+ * again.  The granted pre-vote is then held behind the vote.  If both were sent, the vote could
+ * elect a leader, and the pre-vote could start another election that deposes the new leader.  So a
+ * granted pre-vote that follows a granted vote is dropped. */
 void outbox_release(struct node *node)
 {
     struct outbox *box = node->outbox;

@@ -247,7 +247,8 @@ static struct log_job *prepare_write(struct node *node, const struct source *sou
 
 /* Sends messages of the last Raft step: the urgent ones if `urgent` is true, and otherwise the
  * rest.  A message is urgent if it carries new entries to a follower that is needed for a commit.
- * Urgent messages leave at once, and the others at the end of the event loop iteration. */
+ * After urgent messages, this function flushes the network queues.  Other messages stay queued
+ * until the end of the event loop iteration. */
 static void send_messages(struct node *node, bool urgent)
 {
     const struct raft_update *u = &node->core->update;
@@ -301,10 +302,10 @@ static void note_copies(struct node *node, const struct raft_update *u)
         log_info("writes have all their copies again", "");
 }
 
-/* Called when this node has lost its leader.  If the leader has stopped sending heartbeats, marks
- * it as presumed down (`silent`), so that the election and the next commits do not wait for it.
- * Missing heartbeats are the only sign of a leader that hangs or has lost power, because its
- * connections stay open. */
+/* Called when this node has lost its leader.  A leader that hangs or loses power does not close its
+ * connections, so only the missing heartbeats show that it is down.  If they are missing, this
+ * function marks the old leader as presumed down (`silent`), so that this node stops counting on
+ * it. */
 static void note_lost_leader(struct node *node, uint64_t now_ms)
 {
     struct peer *leader = peers_find(node, node->leader);
@@ -352,9 +353,9 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
 
     struct log_job *job = prepare_write(node, source != NULL ? source : &nothing);
     /* "The leader can write to its disk in parallel with replicating to the followers" (Raft
-     * thesis, 10.2.1).  First send the new entries to the followers whose acknowledgements are
-     * needed for the commit.  They take longest, because they need both a network trip and a disk
-     * write. */
+     * thesis, 10.2.1).  A follower needs a network trip as well as a disk write, so it takes longer
+     * than the leader.  So first send the new entries to the followers that the commit depends on,
+     * then start our own write, and then send all other messages. */
     send_messages(node, true);
     if (job != NULL)
         log_writer_submit(node, job);
@@ -406,9 +407,9 @@ static void step(struct node *node, struct raft_event event)
 }
 
 /* Call when this node has become the leader.  Tells the Raft core which peers are already known to
- * be unreachable.  The witness (a voter without data) can acknowledge entries in place of an
- * unreachable peer, and without this report the core would allow that only after a whole commit
- * timeout. */
+ * be unreachable.  While a voter is unreachable, commits may need the acknowledgements of the
+ * witness (a voter without data).  Without this report, the core would wait a whole commit timeout
+ * for the missing voter before it turns to the witness. */
 static void report_silent_peers(struct node *node)
 {
     node->core->led_term = node->term;

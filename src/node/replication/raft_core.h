@@ -25,8 +25,8 @@ struct source {
     const struct op_list *ops;    /* The client writes that the leader proposes. */
     /* The proposed configuration of a membership change, or the configuration of a snapshot. */
     const struct configuration *configuration;
-    /* Before a snapshot is installed, the node may have to save data that the snapshot lacks in a
-     * separate folder.  This field says which data. */
+    /* Installing a snapshot erases this node's data, which may include writes that the snapshot
+     * lacks.  This field says which data to save in a separate folder first. */
     struct set_aside set_aside;
     /* With a snapshot, the index at which each recent term began in the sender's log, as text
      * (term_history.h). */

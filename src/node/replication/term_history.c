@@ -3,11 +3,12 @@
  * of this node's entries.  The history is stored as text in the rows `terms`, `terms.1` and so on
  * of the log's `meta` table.
  *
- * In Raft, a leader has all committed entries, and so does its snapshot.  But a member that was
- * started from an old copy of its data directory can help to elect a leader that lacks some.
+ * Plain Raft needs no such check, because a leader and its snapshot have all committed entries.
+ * But a member that was started from an old copy of its data directory can help to elect a leader
+ * that lacks some.  Installing that leader's snapshot could destroy the last copy of those entries.
  *
- * That member can even vote twice in one term, so that the term has two leaders.  To tell the logs
- * of those two leaders apart, the history includes a checksum of each term's first entry. */
+ * Such a member can even vote twice in one term, so that the term has two leaders.  To tell the
+ * logs of those two leaders apart, the history includes a checksum of each term's first entry. */
 #include "term_history.h"
 
 #include "log_writer.h"
@@ -57,9 +58,9 @@ static raft_term last_term(const struct term_history *h)
     return h->n > 0 ? h->at[h->n - 1].term : 0;
 }
 
-/* Makes `end` the last log entry that the term history covers.  If `end` has a different term than
- * the history's last term, the terms in between are unknown.  The history is then discarded, and
- * restarts at `end`. */
+/* Makes `end` the last log entry that the term history covers.  If the history's last term is not
+ * `end.term`, then the term has changed at some unknown index.  The history would be wrong from
+ * there on, so it is discarded and restarts at `end`. */
 static void end_at(struct term_history *h, struct raft_position end)
 {
     h->last = end.index;
@@ -241,14 +242,14 @@ static struct raft_position last_shared(const struct term_history *a, const stru
     return (struct raft_position){ 0 };
 }
 
-/* Decides which of its own data this node must keep a copy of before it installs `snapshot`.
- * `text` describes the log of the snapshot's sender.  The answer depends on where the two logs
- * begin to differ:
- *   - If they agree up to the end of this node's log, or up to the snapshot, nothing is kept.
- *   - If they differ only after this node's commit index, the differing entries are kept.  They
- *     may have been committed anyway, because a crash loses the commit index.
- *   - If they differ earlier, the snapshot may lack changes that are in this node's state.  The
- *     state is then kept as well as the entries. */
+/* Installing `snapshot` erases this node's own data.  Returns which of that data the node must
+ * first copy aside.  `text` lists the terms in the log of the snapshot's sender, which shows where
+ * the two logs begin to differ:
+ *   - They agree up to the end of this node's log, or up to the snapshot.  Copy nothing.
+ *   - They differ only after this node's commit index.  Copy the differing entries.  A crash
+ *     loses the commit index, so those entries may be committed without this node knowing it.
+ *   - They differ earlier.  Copy the entries and the state, because the snapshot may lack
+ *     changes that this node has applied. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot)
 {

@@ -1,7 +1,8 @@
 /* term_history.h - remembers at which index each recent term began, even after log compaction.
  *
- * Before a node installs a snapshot, it compares its term history with the sender's.  If the
- * snapshot lacks some of the node's entries, the node keeps a copy of them.  For example:
+ * Installing a snapshot would destroy any of this node's entries that the snapshot lacks.  The node
+ * finds such entries by comparing its term history with the sender's, and saves a copy of them
+ * first.  For example:
  *
  *                   terms of the entries   history (term, first index, checksum of that entry)
  *     this node     1 1 3 3 3              "1 1 a0f3, 3 3 77c1"
@@ -28,24 +29,23 @@ enum {
 
 void term_history_start(struct node *node);
 
-/* The term history says at which index each recent term began.  This function stores the history up
- * to the index `last` in the log's metadata.  Call before the entries up to `last` are
- * compacted. */
+/* Saves in the log's metadata at which index each recent term began, for the entries up to `last`.
+ * Call this before those entries are compacted, or the information is lost with them. */
 void term_history_save(struct node *node, raft_index last);
-/* Writes to `out` the history of terms up to the index `last`, which says at which index each
- * recent term began.  The text is sent with a snapshot at that index. */
+/* Writes to `out` a text that says at which index each recent term began.  The text covers the log
+ * up to the index `last`, and is sent with a snapshot at that index. */
 void term_history_text(struct node *node, raft_index last, char out[TERM_TEXT_MAX]);
 
-/* Installing `snapshot` would destroy any data that this node has and the snapshot lacks.  Returns
- * what the node must first save in a separate folder: nothing, its log entries, or both its entries
- * and its state.  `text` comes from the snapshot's sender, and says at which index each recent term
- * began in the sender's log. */
+/* Returns what this node must save in a separate folder before it installs `snapshot`: nothing, its
+ * log entries, or both its entries and its state.  The installation would otherwise destroy data
+ * that this node has and the snapshot lacks.  `text` comes from the snapshot's sender, and says at
+ * which index each recent term began in the sender's log. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot);
 /* Call when installing a snapshot.  Replaces this node's term history by `text`, the history of the
- * snapshot's sender.  Fills `rows` with the `meta` rows that store the new history, and returns
- * their number.  `install` is the log write that installs the snapshot, and it must write those
- * rows too. */
+ * snapshot's sender.  `install` is the log write that installs the snapshot.  Fills `rows` with the
+ * `meta` rows that store the new history, and returns their number.  The caller must add those rows
+ * to `install`. */
 uint32_t term_history_adopt(struct node *node, const char *text, const struct log_job *install,
                             struct meta_put rows[TERM_ROWS_MAX]);
 

@@ -113,10 +113,9 @@ static enum err authorize_lease(const struct auth_rights *rights, const struct o
     return OK;
 }
 
-/* Decrypts a credential that came from a browser's watch cookie, which carries a token in encrypted
- * ("sealed") form.  Decrypting needs the token's record from the replicated state.  If this node
- * lags and lacks that record, the credential stays encrypted until the request's permissions are
- * checked again. */
+/* A browser's watch cookie carries a token in encrypted ("sealed") form.  This function decrypts
+ * it, which needs the token's record from the replicated state.  A node that lags may not have the
+ * record yet.  `credential` then stays sealed, and the client counts as unauthenticated for now. */
 static void unseal(struct node *node, struct credential *credential)
 {
     const struct auth_token *stored = statemachine_token(node->sm, credential->id);
@@ -257,10 +256,12 @@ static enum access refuse(struct op *op, enum err err)
     return ACCESS_REFUSED;
 }
 
-/* This node has denied a request, but its state may be outdated.  Normally the node then catches up
- * with the leader and checks again.  Returns true if the request can fail at once instead.  That is
- * so if newer log entries cannot change the answer, as for a wrong root token.  It is also so for
- * requests that never wait for the log, such as stale reads and backups. */
+/* This node has denied a request, but its state may be outdated.  Returns false if the node should
+ * catch up with the leader and check again.  Returns true if the request can fail at once, which is
+ * the case for:
+ *   - a stale read, unless it asks for a revision that this node has not applied yet;
+ *   - a request with a root token, whose rights do not depend on the log, except during an import;
+ *   - a request that never waits for the log, such as a backup. */
 static bool is_denial_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);
@@ -283,13 +284,12 @@ enum access access_submit(struct node *node, struct op *op)
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     enum err err = authorize(node, op);
-    /* This is the only permission check for a membership change (OP_CHANGE), because the state
-     * machine does not repeat it.  A log entry that this node has not applied yet may have revoked
-     * the permission, so the change waits until this node has caught up.
-     *
-     * The change need not wait if it comes from root or from another node.  If authentication is
-     * off (CREDENTIAL_UNCHECKED), it waits only if users exist, because an unapplied entry may then
-     * have turned authentication on. */
+    /* The state machine does not check permissions for a membership change (OP_CHANGE), so this
+     * check must not rely on outdated data.  The change therefore waits until this node has caught
+     * up, if an unapplied log entry could take the permission away (`may_change`):
+     *   - With authentication on, an entry could revoke it from anyone but root or another node.
+     *   - With authentication off (CREDENTIAL_UNCHECKED), an entry could turn authentication on.
+     *     That is expected only if roles or tokens already exist. */
     bool may_change =
         kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);
     if (err == OK)

@@ -22,10 +22,11 @@ enum access {
     ACCESS_RECHECK,
 };
 
-/* Checks the client's permissions for a newly submitted request.  Call this before the request
- * waits for anything, because the length of the wait would reveal a key's activity to an
- * unauthorized client.  If the request is a permitted write, also adds the client's identity to the
- * write's command. */
+/* Checks the client's permissions for a newly submitted request.  If the request is a permitted
+ * write, also adds the client's identity to the write's command.
+ *
+ * Call this before the request starts to wait, for example for a key to change.  Otherwise an
+ * unauthorized client could tell from the time of its refusal when the key changed. */
 enum access access_submit(struct node *node, struct op *op);
 /* Checks a request's permissions for the final time, after access_submit has postponed the decision
  * (ACCESS_LATER or ACCESS_RECHECK).  If the request is refused, returns false and sets

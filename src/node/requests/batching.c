@@ -17,10 +17,9 @@ enum {
      * writes, minus the time that it has wasted.  The balance is kept within plus or minus the
      * duration of this many commits, so that the leader adapts quickly when the load changes. */
     BALANCE_COMMITS = 8,
-    /* The leader delays a batch to wait for more writes only while `balance_us` (the time that
-     * waiting has saved, minus the time that it has wasted) is not negative.  Each batch adds a
-     * little to `balance_us`, so that the leader eventually tries waiting again.  It takes this
-     * many batches to make up for one wasted wait. */
+    /* The leader stops waiting for more writes once `balance_us` is negative.  Without waiting, it
+     * could never save time again, and the balance would stay negative.  So each batch adds a small
+     * credit to the balance.  The credits of this many batches cancel out one wasted wait. */
     RETRY_BATCHES = 128,
 };
 
@@ -42,12 +41,14 @@ bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_u
     return now_us < batching->until_us;
 }
 
-/* The leader may delay a group commit until `until_us`, to collect more writes.  Returns the time
- * that the current delay has saved, or a negative number if it has wasted time.
+/* The leader may delay a commit to collect more writes.  The delay begins at `since_us`, and lasts
+ * until `until_us` at the latest.  Returns the time that the delay has saved per write, or a
+ * negative number if it has wasted time.
  *
- * If the expected writes arrived before `until_us`, the gain is half of the time that was left.
- * That is because about half of the batch would otherwise have had to wait that long for the
- * previous commit to end.  If the writes did not arrive in time, the whole delay was wasted. */
+ * Example: a commit takes 4 ms, so the leader waits up to 4 ms for a second write.  That write
+ * arrives after 1 ms, and shares the first write's commit.  Without the delay, it would have queued
+ * behind that commit for 3 ms.  So one of two writes has saved 3 ms, and the result is 1.5 ms.  If
+ * no second write arrives, the whole delay was wasted, and the result is -4 ms. */
 static int64_t gain_us(const struct batching *batching, uint64_t now_us)
 {
     if (batching->until_us == 0)

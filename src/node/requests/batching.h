@@ -10,11 +10,11 @@
  * that waiting has saved, minus the time that it has wasted.  It does not wait while the balance is
  * negative.  A wrong guess affects only latency.
  *
- * Example: a commit takes 4 ms, and two clients were just answered.  The first client's next write
- * starts a wait of up to 4 ms.  If the second client's write arrives after 1 ms, both writes share
- * a commit.  Without the wait, the second write would have queued for 3 ms behind the first.  So
- * one of the two writes has saved 3 ms, and the balance gains the average, 1.5 ms.  If the second
- * write does not arrive, the balance loses 4 ms. */
+ * Example: a commit takes 4 ms, and the clients A and B were just answered.  A's next write
+ * arrives, and the leader waits up to 4 ms for B's.
+ *   - If B's write arrives after 1 ms, both writes share a commit.  B is spared 3 ms of waiting
+ *     for A's commit to end.  The balance gains half of that, as there are two writes.
+ *   - If B's write does not arrive, the balance loses 4 ms. */
 #ifndef NODE_REQUESTS_BATCHING_H
 #define NODE_REQUESTS_BATCHING_H
 
@@ -25,8 +25,9 @@
  * Initialise it with zeros. */
 struct batching {
     uint64_t arrived; /* How many writes have arrived since the last batch was proposed. */
-    /* How many writes the leader expects for the next batch.  This is the highest number of writes
-     * that were unanswered at the same time since the last batch was proposed. */
+    /* How many writes the leader expects for the next batch.  Many clients send their next write as
+     * soon as their last one is answered.  So the leader expects as many writes as were open
+     * (received but not answered) at the busiest moment since the last batch. */
     uint64_t expected;
     uint64_t batch_us; /* When the last batch was proposed. */
     /* The start and the end of the current wait for more writes. `until_us` is 0 if no wait has

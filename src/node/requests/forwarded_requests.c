@@ -4,10 +4,10 @@
  * The network may delay or repeat a message, and a write must never be applied twice.  So each
  * forwarded request has a unique id, and the leader remembers the ids that it has seen.
  *
- * The ids are kept only in memory, and are lost in a restart.  So a request also names the term of
- * the leader that it is meant for.  If that term began before this node last restarted, the node
- * may already have applied the request.  The outcome is then unknown, and the request gets no
- * answer at all. */
+ * A restart loses those ids, so the node could mistake a repeated request for a new one.  To
+ * prevent that, each request names the term of the leader that it is meant for.  The node ignores a
+ * request for a term that began before its last restart.  It does not even send a refusal, because
+ * it may already have applied the request. */
 #include "forwarded_requests.h"
 
 #include "../membership/change_requests.h"
@@ -39,7 +39,7 @@ struct remote {
     uint64_t request;
     struct member_change change;
     unsigned char trace[FORWARD_TRACE_SIZE];
-    /* When the request arrived.  Set only for writes that carry a tracing context. */
+    /* The request's arrival time.  Set only for writes that carry a tracing context. */
     uint64_t arrived_us;
 };
 
@@ -90,9 +90,9 @@ static void on_write_done(struct op *op)
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
-    /* If the write also reads keys, the result may omit their values.  The follower that forwarded
-     * the write must then apply the write itself, and read the values from its own state.  So send
-     * that follower at once any log entries that the leader is delaying for batching. */
+    /* The write may include gets whose values were left out of the result.  The follower reads
+     * those values from its own state, but can do so only after it has applied the write's log
+     * entry.  So if the leader is delaying entries for this follower, send them now. */
     if (has_deferred_reads(op->write.result))
         pacing_flush(remote->node, remote->from);
     const struct node_host *host = &remote->node->host;
@@ -133,9 +133,9 @@ static void on_change_done(struct op *op)
     frame.change_reply.outcome = op->outcome;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
-    /* A configuration with the flag `bootstrapping`, which marks a new cluster's initial members,
-     * cannot be encoded, so leave it out of the reply.  A leader never has that flag set unless a
-     * peer is faulty. */
+    /* `bootstrapping` marks the initial configuration of a new cluster.  A leader has replaced that
+     * configuration already, unless a peer is faulty.  configuration_encode would fail an assertion
+     * on it, so in that case reply without a configuration. */
     if (op->change.configuration != NULL && !op->change.configuration->members.bootstrapping) {
         configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);
@@ -177,8 +177,9 @@ void forwarded_on_read_index(struct node *node, raft_id from, const struct frame
         refuse(node, &remote->op);
         return;
     }
-    /* The follower can serve its read only after it has applied the committed entries.  So if any
-     * entries for that follower are being held back for batching, send them now. */
+    /* The follower `from` asks for a read index because a client is waiting to read there.  The
+     * follower must apply the log up to that index before it can answer.  So send it any entries
+     * that are being delayed for batching. */
     pacing_flush(node, from);
     reads_submit_index_only(node, &remote->op);
 }

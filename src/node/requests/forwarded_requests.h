@@ -1,8 +1,11 @@
 /* forwarded_requests.h - the leader's handlers for client requests that followers forward to it.
  *
  * Each function takes a message from the follower `from`, and sends the reply once the request has
- * ended. A node that does not lead replies with a refusal. A write or a membership change that may
- * be a duplicate gets no reply. */
+ * ended.  A node that does not lead replies with a refusal.
+ *
+ * A write or a membership change that this node may have received before is dropped without a
+ * reply.  Running it could apply it twice, and a refusal would wrongly say that it was not
+ * applied. */
 #ifndef NODE_REQUESTS_FORWARDED_REQUESTS_H
 #define NODE_REQUESTS_FORWARDED_REQUESTS_H
 

@@ -33,21 +33,22 @@
 #include <inttypes.h>
 
 enum {
-    /* Old versions of keys are removed in batches, in two stages.  The leader proposes a
-     * compaction, which makes old revisions unreadable, only when that would drop about 1/STEPS of
-     * the history.  Each node then considers it worthwhile to delete the compacted versions once
-     * they make up 1/STEPS of its state. */
+    /* Old versions of keys are removed in batches of about 1/STEPS, not one by one.  Normally the
+     * leader proposes a compaction once it can drop 1/STEPS of the history.  That only makes the
+     * old versions unreadable.  Each node deletes them later, normally once they make up 1/STEPS of
+     * its state. */
     STEPS = 8,
     CHECK_MS = 20,
-    /* While disk space stays short, the leader compacts the history every CUT_INTERVAL_MS.  Each
-     * compaction drops CUT_GROWTH times as much as the previous one. */
+    /* Each time that the leader compacts the history again because writes still lack disk space, it
+     * drops this many times as much as before.  These attempts are CUT_INTERVAL_MS apart. */
     CUT_GROWTH = 4,
     CUT_INTERVAL_MS = 8 * CHECK_MS,
     /* When disk space runs short, the first compaction keeps all revisions that are younger than
      * this. */
     SPARED_MS = 5000,
-    /* When disk space runs short, the first compaction spares the revisions of the last SPARED_MS.
-     * If space is still short this long afterwards, the leader may compact those revisions too. */
+    /* A compaction for low disk space at first keeps the revisions of the last SPARED_MS.  The
+     * nodes get this much time to delete the older revisions.  If space is then still short, the
+     * leader may compact the recent revisions too. */
     SPARED_WAIT_MS = SPARED_MS / 16,
     /* When the deletion of old versions is not urgent, it gets only 1/RELAXED_SWEEP_PART of its
      * full budget of processor time. */
@@ -60,7 +61,7 @@ enum {
      * This gives a read that has just begun time to protect its revision with retention_hold. */
     SWEEP_DELAY_MIN_MS = 1000,
     /* If a compaction has left only a few old versions of keys to delete, the node waits for more
-     * to accumulate.  The wait is this long for each GiB of the state's size, rounded up. */
+     * to accumulate.  The wait is this long, plus as much again for each full GiB of the state. */
     SWEEP_DELAY_MS = 5000,
     /* A read calls retention_hold to keep a revision's data from being deleted after compaction.
      * Each call protects the revision for at least HOLD_MS, and at most twice that long. */
@@ -76,23 +77,23 @@ struct retention {
     /* After a lack of disk space has forced an early compaction, the node's status reports that
      * fact until this time. */
     uint64_t early_until_ms;
-    /* When disk space is short, the first compaction keeps the last few seconds of history, which
-     * watches and paged lists need (spare_last_seconds).  This is the last time that a compaction
-     * was limited in that way. */
+    /* The time at which the leader last began to protect the newest few seconds of history from a
+     * compaction for low disk space (spare_last_seconds).  Watches and paged lists still need that
+     * history.  If space stays short, the protection ends SPARED_WAIT_MS after this time. */
     uint64_t spared_ms;
     /* How many bytes of history the leader last decided to drop for lack of disk space, and when.
      * `cut_bytes` is 0 while space is not short. */
     uint64_t cut_bytes, cut_ms;
     uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
-    /* In a cluster of two data nodes and a witness, the history is kept from growing when either
-     * data node runs short of disk space (limit_for_copies).  This is the size at which the history
-     * is then held, or 0 if it may grow. */
+    /* The size at which the history is capped, or 0 if there is no cap.  Only a cluster of two data
+     * nodes and a witness uses this cap.  If one data node's disk filled up, new writes would have
+     * only one copy, so the cap is set when either node runs short of space (limit_for_copies). */
     uint64_t frozen_bytes;
     /* The oldest revision that reads in progress still need (see retention_hold).  Time is divided
      * into periods of HOLD_MS: held[0] is for the current period, and held[1] for the previous one.
      * UINT64_MAX means that no read needed a revision. */
     uint64_t held[2];
-    uint64_t period_ms; /* When the current period of `held[0]` ends.  Each period lasts HOLD_MS. */
+    uint64_t period_ms; /* The time at which the current period ends. */
     /* `active` is the oldest revision that a read has used within about the last second. The value
      * is outdated after `active_until_ms`. */
     uint64_t active, active_until_ms;
@@ -130,9 +131,9 @@ static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t now_
                   statemachine_history_bytes(node->sm));
 }
 
-/* Returns the wall-clock time before which revisions exceed the age limit of the history,
- * `config.history_age_ms`.  Returns 0 if there is no age limit, or if it is too early to check the
- * age again. */
+/* Returns a cutoff on the wall clock: revisions made before it are too old to keep
+ * (`config.history_age_ms`).  Returns 0 if there is no age limit, or if the next check of the age
+ * is not due yet. */
 static uint64_t age_limit(struct node *node, uint64_t now_ms)
 {
     uint64_t age_ms = node->config.history_age_ms, wall_ms = node->host.wall_ms(node->host.arg);
@@ -142,13 +143,13 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
     return wall_ms - age_ms;
 }
 
-/* Keeps a compaction for low disk space from dropping the last few seconds of history, which paged
- * lists and watchers still need.  `revision` is where the caller wants to compact.  Returns the
- * revision to use instead, which is never higher.
+/* The caller wants to compact at `revision` because disk space is short.  But paged lists and
+ * watchers still need the last few seconds of history, so this function first tries to do without
+ * compacting those.  Returns the revision at which to compact, which is at most `revision`.
  *
- * At first, only revisions older than SPARED_MS may be dropped.  The nodes then get SPARED_WAIT_MS
- * to delete those.  If space is still short after that, the function returns `revision`
- * unchanged. */
+ * At first, the result keeps the revisions of the last SPARED_MS.  If space is still short
+ * SPARED_WAIT_MS later, or if there is no older history to drop, the result is `revision`
+ * itself. */
 static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -190,11 +191,13 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
 }
 
 /* Returns a limit in bytes on the history (the old versions of keys), or UINT64_MAX if no limit is
- * needed.  Only a cluster of two data nodes and a witness (a voter without data) needs this limit.
+ * needed.  `history` is the history's current size.  Only a cluster of two data nodes and a witness
+ * (a voter without data) needs this limit.
  *
- * If the disk of either data node fills up, new writes are stored on only one node.  To prevent
- * that, the history is capped at its current size once either node's free space falls below half
- * that size.  The history is not shrunk, because the lack of space may be brief. */
+ * If one data node's disk fills up, the other keeps committing with the witness, and new writes
+ * have only one copy.  To prevent that, stop the history from growing once either node has less
+ * than `history` / 2 bytes free.  The history is not shrunk, because the lack of space may be
+ * brief. */
 static uint64_t limit_for_copies(struct node *node, uint64_t history)
 {
     uint64_t *frozen = &node->retention->frozen_bytes;
@@ -293,8 +296,8 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     uint64_t state_gib = 1 + (space->state.used_bytes >> 30);
     uint64_t delay_ms = is_worthwhile ? SWEEP_DELAY_MIN_MS : SWEEP_DELAY_MS * state_gib;
     retention->needs_space = free_bytes / 2 <= unswept;
-    /* If writes would soon be refused for lack of space, delete all old versions of keys that have
-     * been compacted, even those that running reads still use. */
+    /* Writes will soon be refused if so little space is free.  In that case, delete every compacted
+     * version now, even if a running read still needs it. */
     if (free_bytes <= unswept / 2)
         statemachine_begin_sweep(node->sm, UINT64_MAX);
     else if (node->demanded_sweep > statemachine_horizon(node->sm) && !cuts_off_a_read)

@@ -62,10 +62,11 @@ static bool is_majority(const struct graph *graph, unsigned set)
 
 /* Returns true if the voters in the set `alive` are certain to elect a leader.
  *
- * A node that cannot reach a majority cannot be elected.  It may also have the longest log, and
- * then refuses to vote for anyone else.  So the loop removes such nodes from the set until the set
- * stops changing.  Each remaining node with data reaches a majority within the set, so the one with
- * the longest log can win.  A witness has no data, and cannot lead. */
+ * A node that reaches no majority cannot win.  The others cannot count on its vote either, because
+ * it refuses them if it has the longest log.  So the loop removes that node from the set.  A
+ * removal may cost another node its majority, so the loop repeats until nothing changes.  If any
+ * nodes with data remain, the one with the longest log can win.  A witness has no data, and cannot
+ * lead. */
 static bool can_elect(const struct graph *graph, unsigned alive)
 {
     for (unsigned before = 0; alive != before;) {
@@ -77,9 +78,10 @@ static bool can_elect(const struct graph *graph, unsigned alive)
     return (alive & ~graph->witnesses) != 0;
 }
 
-/* Returns true if the cluster would keep serving with only the voters in the bit mask `alive`.  If
- * the leader is among them, no election is needed.  They then only have to be a majority, because
- * the leader can reach every voter that it considers healthy. */
+/* Returns true if the cluster would keep serving with only the voters in the bit mask `alive`.
+ * Without the leader, these voters must be able to elect a new one.  With the leader, any majority
+ * is enough.  Its links need no check, because `alive` has only voters that the leader can
+ * reach. */
 static bool serves(const struct graph *graph, unsigned alive)
 {
     return alive & graph->leader ? is_majority(graph, alive) : can_elect(graph, alive);
@@ -91,12 +93,12 @@ static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
     return peer == NULL || measured_round_trip_us(&peer->report.measured, to) > 0;
 }
 
-/* Returns true if the members `a` and `b` can reach each other.  Their link must not be blocked,
- * and one of them must have measured a round trip to the other.  One is enough because a witness
- * never measures round trips.
+/* Returns true if the members `a` and `b` can reach each other: their link is not blocked, and at
+ * least one of them has measured a round trip to the other.  We cannot require a measurement from
+ * both, because a witness never measures round trips.
  *
- * If `a` or `b` is this node (the leader), no round trip is required.  A member that the leader
- * cannot reach already counts as unhealthy. */
+ * has_round_trip is always true from this node, the leader.  That is safe, because a member that
+ * the leader cannot reach already counts as unhealthy. */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
     return a == b || ((has_round_trip(node, a, b) || has_round_trip(node, b, a)) &&
@@ -106,11 +108,13 @@ static bool is_linked(const struct node *node, raft_id a, raft_id b)
 /* Returns a bit mask of the voters that are healthy enough to count towards a majority, and sets
  * `is_weak` for the other voters.
  *
- * A voter with a full disk normally does not count.  It does count if a majority has full disks,
- * because the cluster then refuses new data anyway.
+ * A voter with a full disk normally does not count, because it cannot store new data.  But if a
+ * majority has full disks, the cluster serves only reads and deletes, and such a voter can still
+ * help with those.  So it then counts.
  *
- * A voter whose log lags never counts.  If the cluster depended on it, writes would have to wait
- * for it to catch up, or a witness (a voter without a log) would refuse to elect it. */
+ * A voter whose log lags never counts, because it cannot stand in for a failed voter at once.
+ * Writes would have to wait until it has caught up.  A witness (a voter without a log) would also
+ * refuse to elect it, because it lacks entries. */
 static unsigned find_sound_voters(const struct node *node, struct leader_view *view)
 {
     const struct raft_members *members = raft_members(node->raft, NULL, NULL);
@@ -249,10 +253,10 @@ void info_applied(struct node *node)
             (view->commit > statemachine_applied(node->sm) && !node_is_witness(node)))
             continue;
         TAILQ_REMOVE(&node->infos, op, link);
-        /* This node answers with its own list of members.  On a witness (a voter without a log),
-         * that list may be outdated, because a witness learns of membership changes only from the
-         * replies to its status reports.  So a witness fails the request if its list differs from
-         * the leader's.  Otherwise the client would mistake the outdated list for the leader's. */
+        /* The client expects the leader's list of members, but the response is built from this
+         * node's own list.  An ordinary node is up to date here, because it has applied the log up
+         * to `view->commit`.  A witness has no log to apply, so its list may be outdated.  A
+         * witness therefore fails the request if the two lists differ. */
         bool is_stale = node_is_witness(node) && !has_same_members(node, view);
         node_complete(node, op, is_stale ? ERR_NO_LEADER : OK);
     }

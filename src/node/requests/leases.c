@@ -262,9 +262,9 @@ enum {
      * (WORK_CHECK) and of proposing one lease's revocation (WORK_EXPIRY). */
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
-    /* No keepalives are answered while an entry is being applied.  So if applying one entry takes
-     * at least this long, lease expiry is suspended afterwards.  The suspension lasts as long as
-     * the entry took, up to GRACE_MAX_MS. */
+    /* The node answers no keepalives while it applies an entry, so a slow entry could make a
+     * healthy client lose its lease.  If an entry takes at least LONG_ENTRY_MS, clients get extra
+     * time to renew: no lease expires for as long again as the entry took, up to GRACE_MAX_MS. */
     LONG_ENTRY_MS = 100,
     GRACE_MAX_MS = 1000,
 };
@@ -292,9 +292,9 @@ void leases_start(struct node *node)
 /* Returns true if lease expiry is suspended, because this node is applying a slow entry or has just
  * finished one.
  *
- * The node answers no keepalives while it applies the entry, and a client sends its next keepalive
- * only after the previous one was answered.  Without the suspension, a healthy client could thus
- * lose its lease. */
+ * The node answers no keepalives while it applies the entry.  A client that is waiting for an
+ * answer sends no further keepalives, so its lease could run out although the client is healthy.
+ * The suspension gives the client time to get its answer and renew the lease. */
 static bool is_suspended(struct node *node, uint64_t now_ms)
 {
     struct expiry *expiry = node->expiry;

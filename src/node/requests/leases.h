@@ -1,7 +1,8 @@
-/* leases.h - the leader answers keepalives, and ends the leases that have expired.
+/* leases.h - the leader's work on leases: it answers keepalives, and ends the leases that have
+ * expired.
  *
- * A keepalive travels to the leader like a write. The leader takes it out of the queue of writes,
- * and answers it like a linearizable read, normally without a log entry. */
+ * A keepalive is forwarded to the leader like a write, but normally gets no log entry.  The leader
+ * handles it like a linearizable read: it answers once a majority has confirmed its leadership. */
 #ifndef NODE_REQUESTS_LEASES_H
 #define NODE_REQUESTS_LEASES_H
 
@@ -14,7 +15,9 @@ void leases_start(struct node *node);
 void leases_encode_keepalive(struct op *op);
 /* Fills in op->keepalive from the leader's result in op->write, when an OP_KEEPALIVE has ended. */
 void leases_decode_keepalive(struct op *op);
-/* On the leader, takes all keepalives out of the queue of writes, and begins to serve them. */
+/* Keepalives reach the leader in the queue of writes, but are not proposed to the log like writes.
+ * On the leader, this function takes them out of that queue and renews their leases.  Each
+ * keepalive is answered later, once a majority has confirmed the leadership. */
 void leases_take_keepalives(struct node *node);
 /* Continues a keepalive after a majority has confirmed that this node was leader when the request
  * arrived. Returns false, and does nothing, if `op` is another kind of request. */

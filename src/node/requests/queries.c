@@ -60,22 +60,22 @@ static void set_seen(struct read_point *read, struct moment moment)
     read->seen_time_ms = moment.time_ms;
 }
 
-/* Returns true if there is enough processor time left for a read to look up a past revision now.
+/* Returns true if a read may look up a past revision now.
  *
- * A read that was queued has its own time budget in `work`, so the answer is always true.  A read
- * that is served on arrival passes NULL.  All of those reads share one time limit per iteration of
- * the event loop. */
+ * Reads that are served on arrival pass NULL as `work`.  Together they may spend
+ * PAST_LOOKUPS_WORK_MAX of processor time on such lookups in each iteration of the event loop.
+ * This limit does not apply to a queued read, which is charged to its own budget in `*work`. */
 static bool may_look_up_past(const struct node *node, const uint64_t *work)
 {
     return work != NULL || node->past_lookups_work < PAST_LOOKUPS_WORK_MAX;
 }
 
-/* Accounts for the processor time that a read has spent on looking up a past revision.  The time is
- * subtracted from the read's own budget `*work`.
+/* Charges a read for the processor time that it has spent on looking up a past revision.
+ * `work_before` is the value of statemachine_rows_work before the lookup.
  *
- * A read that runs as soon as it arrives has no budget, and passes NULL as `work`.  Its time counts
- * toward a limit that all such reads share in each event loop iteration.  `work_before` is the
- * value of statemachine_rows_work before the lookup. */
+ * The time is subtracted from the read's budget `*work`.  A read that runs as soon as it arrives
+ * has no budget, and passes NULL.  All such reads share one limit per event loop iteration
+ * instead. */
 static void charge_past_lookup(struct node *node, uint64_t *work, uint64_t work_before)
 {
     uint64_t spent = statemachine_rows_work(node->sm) - work_before;
@@ -90,9 +90,10 @@ static void charge_past_lookup(struct node *node, uint64_t *work, uint64_t work_
 /* Converts `read->at`, a point in the past such as a time, to a revision, and stores it in
  * `read->seen_revision`.
  *
- * Newly arrived reads share a limit on the processor time for such lookups, per iteration of the
- * event loop.  Returns false if that limit is used up.  The caller must then put the request in the
- * queue of large reads. */
+ * A queued read pays for the lookup from its own budget of processor time, `*work`.  A read that is
+ * served on arrival passes NULL, and all such reads share one budget per iteration of the event
+ * loop.  If the shared budget is used up, the function does nothing and returns false.  The caller
+ * must then queue the read. */
 static bool resolve(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     struct moment moment;
@@ -145,9 +146,9 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     if (reads_past)
         charge_past_lookup(node, work, work_before);
     if (*err == ERR_OVERLOADED) {
-        /* The get needs a page that is not cached, and the store is fetching it from disk.  The
-         * read will restart later at a new revision.  Clear its current revision, so that the node
-         * need not retain that revision meanwhile. */
+        /* The get needs a page that is not cached, and the store is fetching it from disk.  The get
+         * will start over later, and choose its revision anew.  Forget the revision chosen for this
+         * attempt, or the node would keep the key versions of that revision during the wait. */
         blob_unref(get->buffer);
         get->buffer = NULL;
         op->read.view.revision = 0;
@@ -278,9 +279,9 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 
 /* ---- roles, tokens and leases */
 
-/* Reads a lease and a page of its keys.  The lease may include other clients' keys, which the
- * requesting client may not be allowed to see.  So its permissions can be checked only after the
- * page has been read, when the keys are known. */
+/* Reads a lease and a page of its keys.  The lease may have keys that the client is not allowed to
+ * read.  The keys are known only once the page has been read, so the client's permissions are
+ * checked at the end. */
 static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct lease_get_op *get = &op->lease;
@@ -308,9 +309,12 @@ static bool reads_all_keys(struct node *node, const struct op *op)
            auth_allows_prefix(&identity.rights, ACCESS_READ, slice_of("", 0));
 }
 
-/* Returns OK if the client with this token may see the lease in a list, or else ERR_FORBIDDEN.  A
- * lease without keys is shown only to its creator, because any client that learned its id could use
- * or end it. */
+/* Returns OK if the client with `token` may see the lease in a list, or else ERR_FORBIDDEN.  Token
+ * 0 sees every lease.
+ *
+ * Access to a lease depends on the permissions for its keys.  So nothing protects a lease without
+ * keys: anyone who knows the lease's id can use or end it.  Such a lease is therefore shown only to
+ * its creator. */
 static enum err authorize_listing(struct node *node, const struct lease *lease, uint64_t token,
                                   uint64_t *work)
 {
@@ -321,9 +325,9 @@ static enum err authorize_listing(struct node *node, const struct lease *lease, 
     return statemachine_authorize_lease(node->sm, lease->info.id, token, ACCESS_READ, work);
 }
 
-/* Reads a whole page of leases in a single call.  The page has its own fixed budget of processor
- * time, so that its length does not depend on the node's load.  Afterwards, the time spent is
- * subtracted from the caller's budget `*share`. */
+/* Reads one page of leases, without pausing.  The page ends early if its budget of processor time
+ * runs out.  That budget is a fixed WORK_SLICE, because with the caller's budget `*share`, a busy
+ * node would return shorter pages.  The time spent is subtracted from `*share` afterwards. */
 static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum err *err)
 {
     struct lease_list_op *page = &op->leases;

@@ -9,11 +9,10 @@
 #include <holdfast/op.h>
 
 /* Performs the read `op`, whose permissions the caller has checked.  Returns true if the read has
- * ended, with its error code in `*err`.
+ * ended, with its error code in `*err`.  Returns false if the caller must call again later.
  *
- * On the first call, pass NULL for `work`.  Only a small read completes in that call.  If the
- * function returns false, call it again later with a budget of processor time in `*work`.  It
- * subtracts the time that it spends from the budget. */
+ * `*work` is a budget of processor time, and the function subtracts what it spends.  The first call
+ * gets no budget: pass NULL for `work`.  Only a small read ends in that call. */
 bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err);
 /* Returns the bytes of results that an unfinished read has collected so far. */
 size_t query_bytes(const struct op *op);

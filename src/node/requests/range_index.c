@@ -118,10 +118,11 @@ void ranges_remove(struct ranges *ranges, struct range_node *node)
 struct range_node *ranges_find_containing(const struct ranges *ranges, struct slice key)
 {
     struct range_node *node = ranges->root;
-    /* The search follows a single path down the tree, which is sorted by lower bound.  It goes left
-     * if some range in the left subtree ends after the key.  That cannot miss a match.  If that
-     * range does not contain the key, it must begin after the key.  Then so do this node's range
-     * and all ranges to its right. */
+    /* The tree is sorted by lower bound, and `top` is the highest upper bound in a subtree.  If
+     * some range R in the left subtree ends after the key, only the left subtree needs to be
+     * searched.  Either R contains the key, or R begins after the key.  In the second case, this
+     * node's range and all ranges to its right also begin after the key, so none of them can
+     * match. */
     while (node != NULL) {
         if (node->left != NULL &&
             (node->left->top.size == 0 || slice_compare(key, node->left->top) < 0)) {

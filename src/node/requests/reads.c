@@ -46,12 +46,12 @@ enum {
     /* If a follower's request for a read index was refused or did not reach the leader, the
      * follower waits this long before it asks again. */
     RETRY_MS = 20,
-    /* Once an unfinished read has collected more bytes than this, it gets priority over the same
-     * client's other reads, so that it finishes and frees its memory soon. */
+    /* An unfinished read keeps its partial result in memory.  Once that result is larger than this,
+     * the read moves ahead in its client's queue, so that it finishes and frees the memory soon. */
     RESULT_BYTES_MAX = 64 * 1024,
-    /* Large reads take turns, and each keeps its partial result in memory meanwhile.  To bound that
-     * memory, at most this many reads whose result exceeds RESULT_BYTES_MAX may take turns.  If
-     * another read's result grows that large, that read goes first and runs until it ends. */
+    /* Limits the memory for partial results.  Up to this many unfinished reads may each hold more
+     * than RESULT_BYTES_MAX while they wait for processor time.  A further read that grows so large
+     * does not wait: it runs before all other reads until it ends. */
     LARGE_RESULTS_MAX = 4,
     /* A large read runs in several turns.  This is the fixed overhead of one turn, on top of the
      * time for reading the state.  It is processor time, in units of about 50 ns (node->work). */
@@ -61,8 +61,8 @@ enum {
     EVICTIONS_PER_TICK = 16,
 };
 
-/* A round is one request for a read index, to the Raft core or to the leader. All reads in `ops`
- * share its answer. */
+/* A round is one request for a read index.  A leader asks its own Raft core, and a follower asks
+ * the leader.  All reads in `ops` share the answer. */
 struct round {
     uint64_t tag;
     uint64_t begun_ms;
@@ -76,15 +76,17 @@ struct reads {
     struct op_list asking;
     struct round rounds[ROUNDS_MAX];
     struct op_list applying; /* These reads have their read index, and wait until it is applied. */
-    /* These reads wait until this node reaches the revision op->read.min_revision, or until it has
-     * deleted the old key versions that were compacted at op->read.min_swept. */
+    /* These reads wait until this node has reached the revision op->read.min_revision.  Or they
+     * wait for the compaction up to the revision op->read.min_swept to finish deleting old versions
+     * from the state's file. */
     struct op_list behind;
     /* These reads wait for disk pages that are being fetched in the background. The list is sorted
      * by op->read.awaited_pages. */
     struct op_list cold;
     uint32_t n_behind;
-    /* How many requests, in all lists, were denied a permission and wait for this node to catch up
-     * and check again (READ_AUTH_RECHECK). */
+    /* The number of requests in the stage READ_AUTH_RECHECK, whichever list they are in.  These
+     * requests failed a permission check.  This node's copy of the permissions may be out of date,
+     * so they wait until the node has caught up, and are then checked again. */
     uint32_t n_rechecks;
     /* The reads that are too large to serve in one go.  They take turns, and each turn has a budget
      * of processor time. */
@@ -93,10 +95,10 @@ struct reads {
     uint32_t n_large_results;
     uint64_t ask_ms; /* A follower does not ask the leader for a read index before this time. */
 
-    /* A pending update of `node->fresh_ms`.  That field is a time: the applied state is known to
-     * include every write that was committed before it.  Once the entry at index
-     * `fresh_next_commit` is applied, `node->fresh_ms` advances to `fresh_next_ms`.  If no update
-     * is pending, `fresh_next_ms` is 0. */
+    /* This node has applied every write that was committed before the time `node->fresh_ms`.  These
+     * two fields hold a pending update of that time: once the entry at index `fresh_next_commit` is
+     * applied, `node->fresh_ms` advances to `fresh_next_ms`.  If no update is pending,
+     * `fresh_next_ms` is 0. */
     uint64_t fresh_next_ms;
     raft_index fresh_next_commit;
 };
@@ -182,10 +184,10 @@ static void stop_revision_wait(struct node *node, struct op *op)
 
 /* Returns the last log index whose effects the read `op` can see.
  *
- * An entry that deletes many keys is applied over several iterations of the event loop.  Reads of
- * keys can see its effect before it is finished, because they skip the keys that are still to be
- * deleted.  Reads of leases or of the history, and requests that prepare a backup or a digest, need
- * the entry fully applied. */
+ * An entry that deletes many keys is applied over several iterations of the event loop.  A read of
+ * keys need not wait for the end: it treats the keys that are still to be deleted as already gone.
+ * Reads of leases or of the history, and requests that prepare a backup or a digest, need the entry
+ * fully applied. */
 static raft_index visible_index(const struct node *node, const struct op *op)
 {
     bool needs_all = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST ||
@@ -194,11 +196,14 @@ static raft_index visible_index(const struct node *node, const struct op *op)
     return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
 }
 
-/* Returns true if the read must wait for the rest of a partly applied log entry.
+/* A large log entry is applied in several steps, and reads may run between them.  Returns true if
+ * the read `op` must wait until the current entry is fully applied.
  *
- * Leases are not versioned, so a read of a lease would see only some of the entry's effects.  A
- * read of the history would miss the entry's revision, although reads of keys may already show that
- * revision. */
+ * Reads of keys may already see the entry's revision while the history still lacks it.  A read of
+ * the history must then wait, or it would return older data than those reads.
+ *
+ * A read of a lease must always wait.  Leases have no older versions to read from, so the read
+ * would see a half-applied entry. */
 static bool waits_for_unfinished_entry(const struct node *node, const struct op *op)
 {
     if (op->type == OP_HISTORY)
@@ -214,12 +219,11 @@ static bool has_large_result(const struct op *op)
 /* Queues a read that needs more processor time.  Clients take turns, and so do the reads of each
  * client.
  *
- * A read that has already collected a large result should finish soon, to free that memory.  So it
- * goes second in its client's queue instead of last.  The effect is that at most two such reads of
- * a client alternate, while its other reads wait.
- *
- * If the node has more than LARGE_RESULTS_MAX reads with large results, `op` instead runs before
- * all other reads until it ends. */
+ * A waiting read keeps its partial result in memory.  Two rules keep large results from piling up:
+ *   - A read with a large result goes second in its client's queue, not last.  So it alternates
+ *     with just one other read, and the client's remaining reads wait.
+ *   - If more than LARGE_RESULTS_MAX reads have large results, such a read goes before all
+ *     reads of all clients, so that it finishes and frees its memory. */
 static void queue_large(struct node *node, struct op *op)
 {
     struct reads *r = node->reads;
@@ -323,8 +327,9 @@ void reads_submit(struct node *node, struct op *op)
     op->read.view.revision = 0;
     op->read.awaited_pages = 0;
     op->read.page_waits = 0;
-    /* If `sub` is not 0, the read also sees the first `sub` changes of the revision after
-     * `op->read.revision`.  The read must then wait until that later revision is applied. */
+    /* A read can ask for the state in the middle of a transaction.  For example, revision 7 with a
+     * `sub` of 2 means revision 7 plus the first two changes of revision 8.  That read must wait
+     * until revision 8 is applied. */
     uint64_t last_revision = op->read.sub > 0 ? op->read.revision + 1 : op->read.revision;
     op->read.min_revision = max_u64(op->read.min_revision, last_revision);
     enum err refusal = serving_refusal(node, GATE_DATA);

@@ -22,10 +22,11 @@ void reads_submit_index_only(struct node *node, struct op *op);
 /* Makes a request of any type wait, like a linearizable read, until this node has applied every
  * entry that is committed now.  Then calls node->on_barrier_passed, which continues the request. */
 void reads_submit_barrier(struct node *node, struct op *op);
-/* Works like reads_submit_barrier, but is used to check a request again after this node has denied
- * it access, because the node's state may have been out of date.  Even an unauthorized client can
- * cause these rechecks, so they wait only briefly.  If AUTH_RECHECKS_MAX rechecks are already
- * waiting, `op` fails with ERR_OVERLOADED. */
+/* Call when this node's roles and tokens deny a request, but may be out of date.  Like
+ * reads_submit_barrier, this lets the node catch up, so that the request can be checked again.
+ *
+ * Any unauthorized client can cause such a recheck, so rechecks are limited.  Each waits only
+ * briefly, and `op` fails with ERR_OVERLOADED if AUTH_RECHECKS_MAX are already waiting. */
 void reads_submit_auth_recheck(struct node *node, struct op *op);
 /* Sends a single read index request (Raft's ReadIndex) on behalf of all reads that are waiting for
  * a read index. */
@@ -55,8 +56,8 @@ void reads_new_leader(struct node *node);
  * request is repeated after a short delay. */
 void reads_peer_lost(struct node *node, raft_id peer);
 
-/* Updates node->fresh_ms from the Raft core's latest heartbeats.  node->fresh_ms is a time: this
- * node has applied every write that the cluster committed before it. */
+/* Advances node->fresh_ms, using the Raft core's latest heartbeats.  This node is known to have
+ * applied every write that was committed before the time node->fresh_ms. */
 void reads_update_freshness(struct node *node);
 
 #endif

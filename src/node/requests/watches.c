@@ -40,8 +40,9 @@ enum {
     /* The interval at which all watches are checked for deadlines and cancellation. The check
      * visits every watch, so it must not run often. */
     SCAN_MS = 200,
-    /* watches_scan_soon schedules an early check of all watches.  It delays that check by 1 ms for
-     * every SCANNED_PER_MS watches, which limits the share of time spent on checks. */
+    /* watches_scan_soon brings the next check forward, but still waits 1 ms for every
+     * SCANNED_PER_MS watches.  A check of many watches is slow, and without the wait such checks
+     * could run back to back. */
     SCANNED_PER_MS = 1000,
     /* A watch that has `needs_leader` set fails once the node has been without a leader for
      * CUT_OFF_RETRIES * node_retry_ms().  An ordinary election takes less time. */
@@ -66,32 +67,32 @@ struct topic {
     struct range_node range;
     struct op_list watches; /* The requests are linked through op->watch.link, not op->link. */
     bool has_changes;
-    /* If `has_changes` is true, the revision of the change that set it: the first change to a key
-     * in the range since these watches began to wait. */
+    /* The revision of the first change in the key range since these watches began to wait.  Valid
+     * only while `has_changes` is true. */
     uint64_t first_change;
-    /* This struct (a topic) groups the watches on one key range.  While `has_changes` is true,
-     * `link` keeps the topic in the list `topics` of struct watches. */
+    /* While `has_changes` is true, links this struct into the list `topics` in struct watches. */
     TAILQ_ENTRY(topic) link;
     unsigned char bytes[]; /* Holds the bytes of range.lower and range.upper. */
 };
 
 struct watches {
-    /* A topic is a group of watches on the same key range.  These are the topics whose range has
-     * had no change yet. */
+    /* A topic is a group of watches on the same key range.  These topics are still waiting: no key
+     * in their range has changed since their watches began to wait. */
     struct ranges idle;
     /* The groups of watches (topics) whose key range has had a change.  Their watches are due to be
      * answered. */
     TAILQ_HEAD(topic_list, topic) topics;
-    /* New watches that start at an existing revision, and have not searched the history for changes
-     * yet.  They are not part of any group in `topics` or `idle`. */
+    /* New watches that start at a revision that has already been applied.  The history may hold
+     * changes for them, and they wait here for their first search of it.  They do not belong to any
+     * `struct topic`. */
     struct op_list submitted;
     /* Watches that have searched part of the history without finding a change, and must search
      * further.  They do not belong to any `struct topic`. */
     struct op_list behind;
     struct op_list ops; /* All pending watches, linked through op->link. */
     uint32_t n; /* The number of pending watches, without those that have `is_internal` set. */
-    /* A position in the history of changes to keys.  Every earlier change has already been matched
-     * against the key ranges of the watches in `idle`. */
+    /* How far the history of changes has been searched on behalf of the waiting watches (`idle`).
+     * Every change before this position has been compared with their key ranges. */
     struct kv_position dispatched;
     uint64_t scan_ms;
     /* If the node still has no leader at this time, the watches that have `needs_leader` set
@@ -226,9 +227,9 @@ static bool has_undispatched(const struct node *node)
 
 /* ---- reading the changes for each watch */
 
-/* Returns true if the watch has `no_wait` set and has seen all changes, so it must complete.  "All
- * changes" includes the latest revision that reads can see, even if that revision's log entry is
- * still being applied. */
+/* Returns true if the watch asked not to wait for future changes (`no_wait`), and has seen every
+ * revision that reads can see.  Reads may see a revision while its log entry is still being
+ * applied.  The watch does not end before it has seen that revision too. */
 static bool is_at_end(const struct node *node, const struct watch_cursor *cursor)
 {
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
@@ -236,9 +237,10 @@ static bool is_at_end(const struct node *node, const struct watch_cursor *cursor
 
 /* Returns true if a watch with a key pattern has passed its deadline or was cancelled.
  *
- * The periodic check (watches_scan) normally ends overdue watches, but it skips any watch whose
- * range has new changes, because that watch is about to get a response.  With a pattern, however,
- * the range may keep changing without any key matching.  The watch would then never end. */
+ * The periodic check (watches_scan) normally ends overdue watches.  It skips a watch whose key
+ * range has new changes, because it expects those changes to complete the watch.  But keys that do
+ * not match the pattern may change all the time, and the watch would be skipped forever.  So
+ * take_turn ends such a watch itself. */
 static bool is_overdue(struct node *node, const struct op *op)
 {
     return op->watch.cursor->match.size > 0 &&
@@ -291,9 +293,9 @@ void watches_run(struct node *node)
          * keys as deleted, but watches must wait until each key has really been deleted and has
          * produced its change. */
         return;
-    /* `node->work` is this function's budget of processor time.  At most one quarter goes to
-     * matching new changes against the watched key ranges, in the loop just below.  Another quarter
-     * is reserved for watches that must search a long history. */
+    /* `node->work` is this function's budget of processor time.  The first loop matches new changes
+     * against the watched key ranges, and may spend a quarter of the budget.  The two loops after
+     * it serve the watches with the rest. */
     uint64_t quarter = node->work / 4;
     uint64_t work = quarter;
     statemachine_begin_batch(node->sm);
@@ -363,9 +365,11 @@ static bool has_changes(const struct op *op)
     return topic != NULL && topic->has_changes;
 }
 
-/* Completes a watch request that has no changes to deliver.  If the watch was idle, waiting for a
- * change in its range, then no change so far concerns it.  In that case, advance the watch's cursor
- * past those changes, so that the client's next request need not search them. */
+/* Completes a watch request that has no changes to deliver.
+ *
+ * A watch with a `topic` is waiting for a change to its keys.  If none has come, all changes before
+ * `dispatched` were to other keys.  The watch's cursor then skips them, so that the client's next
+ * request need not search them again. */
 static void expire(struct node *node, struct op *op, enum err err)
 {
     if (op->watch.topic != NULL && !has_changes(op))
@@ -403,10 +407,11 @@ void watches_scan(struct node *node, uint64_t now_ms)
     struct op *op, *next;
     if (now_ms < all->scan_ms && !reauthorize && !node->modes.stopping)
         return;
-    /* A watch with `needs_leader` fails if there is still no leader at `cut_off_ms`.  So keep
-     * postponing that time while there is a leader.  Also postpone it if this function has not run
-     * for a long time.  The old time has then passed, although the leader may have been lost only a
-     * moment ago. */
+    /* A watch with `needs_leader` fails at `cut_off_ms`, which should be `patience_ms` after the
+     * leader was lost.  So keep postponing `cut_off_ms` while there is a leader.
+     *
+     * Also postpone it after a long gap between two scans.  The leader may have been lost only at
+     * the end of the gap, and the watches would otherwise fail at once. */
     uint64_t patience_ms = CUT_OFF_RETRIES * node_retry_ms(node);
     if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->scan_ms + patience_ms)
         all->cut_off_ms = now_ms + patience_ms;

@@ -18,12 +18,14 @@
 enum {
     PAUSE_FACTOR = 3,
     BUSY_PAUSE_FACTOR = 30,
-    /* While ordinary writes keep arriving, the leader extends its pause between two expensive
-     * writes.  The extension ends once the next expensive write has waited this long, which is well
-     * below a request's default timeout. */
+    /* The leader pauses between two expensive writes, and prolongs the pause while ordinary writes
+     * keep arriving.  A steady stream of ordinary writes must not make an expensive write time out.
+     * So the leader stops prolonging the pause once the next expensive write has waited this
+     * long. */
     BUSY_WAIT_US_MAX = 1000 * 1000,
-    /* The maximum pause between two expensive writes, before ordinary writes extend it.  The cap
-     * ensures that the next expensive write is proposed before its request times out. */
+    /* After an expensive write, the leader pauses before it proposes the next one.  This caps the
+     * basic pause (`base_us`), so that the next expensive write does not time out.  The extension
+     * for ordinary writes has its own cap, BUSY_WAIT_US_MAX. */
     PAUSE_US_MAX = 3 * 1000 * 1000,
     /* A group of moderately expensive writes should be applied within this time, because ordinary
      * writes wait behind the group. */

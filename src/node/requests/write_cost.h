@@ -14,9 +14,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The pause that the leader makes between two writes that are expensive to apply (enum write_cost).
- * Ordinary writes that arrive meanwhile extend the pause, but only until the next expensive write
- * has waited for one second.  Initialise this struct with zeros. */
+/* A write that is expensive to apply (enum write_cost) delays all other writes.  So the leader
+ * pauses after each expensive write, before it proposes the next.  This struct describes that
+ * pause.  Initialise it with zeros.
+ *
+ * The pause is extended while ordinary writes keep arriving.  The extension ends at the latest when
+ * the next expensive write has waited for one second. */
 struct cost_pause {
     uint64_t ended_us;   /* When the last expensive write ended, and the pause began. */
     uint64_t base_us;    /* The length of the pause if no ordinary writes arrive. */

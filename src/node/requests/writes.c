@@ -73,7 +73,7 @@ struct writes {
     uint64_t pending_charge;
     /* The leader does not propose a new limit on disk usage (COMMAND_LIMITS) before this time. */
     uint64_t limits_ms;
-    /* There is one element for each class of expensive writes (enum write_cost). */
+    /* Expensive writes wait in separate queues, one for each class in enum write_cost. */
     struct {
         struct fair_queue queue;
         /* Limits the total size of the writes in `queue`.  Expensive writes leave the queue slowly.
@@ -137,10 +137,10 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
     node->n_writes--;
     node->writes_bytes -= op->write.command->size;
     release_charge(node, op);
-    /* If this write was sent again after a change of leader (`resent`), the old leader may have
-     * applied the first copy.  Only the state machine can tell, by looking up the write's
-     * idempotency key.  If the second copy has failed before that lookup, report the outcome as
-     * unknown. */
+    /* A `resent` write was sent twice, because the leader changed.  The first copy may have been
+     * applied, and only the state machine's lookup of the idempotency key can tell.  That lookup
+     * has not answered if there is no result, or if the token was refused (ERR_UNAUTHENTICATED),
+     * because the token is checked first.  The outcome is then unknown. */
     if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
         op->write.result = NULL;
         err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
@@ -227,17 +227,17 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         return;
     }
     bool permitted = statemachine_permits(node->sm, &command);
-    /* When the leader shares its capacity fairly among clients, all writes with the same token
+    /* The leader serves its clients in turn.  For that purpose, all writes with the same token
      * (`command.as`) count as one client, whichever node has forwarded them. */
     if (command.as != 0)
         op->client = command.as;
     if (permitted && op->write.charge == 0)
         op->write.charge = statemachine_expected_charge(node->sm, &command);
     op->write.is_revert = command.n > 0 && command.ops[0].type == KV_REVERT;
-    /* A write is normally first tried with a small limit on how much it may read, and counts as
-     * expensive only if it exceeds that limit.  The limit would not catch a revert, whose reads are
-     * not counted, or a long transaction, whose limit grows with its length.  So mark these two as
-     * expensive from the start. */
+    /* The leader paces expensive writes.  Normally it finds them by trial: a write is expensive if
+     * it reads more than a small allowance.  Two kinds of slow write would pass that trial.  A
+     * revert's reads are not counted, and a long transaction gets a larger allowance for each
+     * operation.  So mark both as expensive from the start. */
     if (op->write.is_revert || command.n > BATCH_OPS_MODERATE + 1)
         op->write.cost = EXPENSIVE_READS;
     else if (command.n > BATCH_OPS_ORDINARY + 1 && op->write.cost == NOT_EXPENSIVE)
@@ -564,9 +564,10 @@ static void run_as_leader(struct node *node)
         admit(node, op_list_pop(waiting), false);
     admit_as_space_allows(node);
     if (node->modes.stopping) {
-        /* A leader that is shutting down no longer raises the limit on disk usage, so refuse the
-         * writes that wait for space.  Also refuse the writes that are expensive to apply, because
-         * they would delay the transfer of leadership. */
+        /* A write that waits for disk space can proceed only after propose_limits has announced
+         * more space.  A leader that is shutting down skips that step, so refuse those writes.
+         * Also refuse the writes that are expensive to apply, because they would delay the transfer
+         * of leadership. */
         refuse_queue(node, NO_SPACE, ERR_SHUTTING_DOWN);
         refuse_expensive(node, ERR_SHUTTING_DOWN);
     } else {
@@ -578,8 +579,8 @@ static void run_as_leader(struct node *node)
     if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
         return;
     /* Propose nothing until the last slow entry, such as a large delete, has been applied.  Later
-     * entries could not be applied before it anyway.  Committing them would also raise the commit
-     * index, so linearizable reads would have to wait for the slow entry too. */
+     * entries could not be applied before it anyway.  And once they were committed, linearizable
+     * reads would have to wait for them, and thus for the end of the slow entry. */
     if (statemachine_applied(node->sm) < node->writes->expensive[EXPENSIVE_READS].index)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS)) {
@@ -629,9 +630,10 @@ bool writes_none_await_proposal(const struct node *node)
 
 /* ---- completing writes */
 
-/* Retries a write that was certainly not applied.  The retry waits for a later iteration of the
- * event loop.  Otherwise two nodes that disagree about the leader would bounce the write back and
- * forth. */
+/* Queues a write that was certainly not applied, so that the next writes_run tries it again.  The
+ * write fails with ERR_NO_LEADER instead if this node must now refuse it, or if it is `local_only`.
+ * A write that another node has forwarded is `local_only`: only the node that first received the
+ * write retries it. */
 static void retry(struct node *node, struct op *op)
 {
     if (refusal_of(node, op) != OK || op->write.local_only)
@@ -765,7 +767,8 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
             outcome = OUTCOME_UNKNOWN;
         }
     }
-    /* Only a faulty leader reports an error for a write that it has applied. */
+    /* A reply that says both "failed" and "applied" contradicts itself, and can only come from a
+     * faulty leader.  Report the outcome as unknown. */
     if (err != OK && outcome == OUTCOME_APPLIED)
         outcome = OUTCOME_UNKNOWN;
     done(node, op, err, outcome);
@@ -775,9 +778,10 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
  *   - The write was meant only for an earlier term.
  *   - A follower has forwarded the write to this node, and the write has an idempotency key.
  *
- * In the second case, the follower sends the write again to the new leader.  Once the client has
- * the answer, the client may let the cluster forget the idempotency key.  If the copy in this
- * node's queue entered the log after that, the write would be applied twice. */
+ * In the second case, the follower sends the write again to the new leader, so two copies exist.
+ * The new leader's copy is applied, and the client may then tell the cluster to forget the key.  If
+ * this node's copy reached the log later, nothing would mark it as a duplicate, and the write would
+ * be applied twice. */
 static bool is_outdated(const struct node *node, const struct op *op)
 {
     return (op->write.only_term != 0 && op->write.only_term != node->term) ||

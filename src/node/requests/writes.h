@@ -43,9 +43,10 @@ struct op *writes_take_keepalive(struct node *node);
 /* Returns the time at which the leader must stop waiting for more writes and propose its batch.
  * Returns UINT64_MAX if the leader is not waiting. */
 uint64_t writes_deadline(const struct node *node);
-/* Returns true if no write is waiting for the leader to admit it, and none is waiting to join the
- * leader's next batch.  Three kinds of waiting requests are ignored: keepalives, writes that wait
- * for disk space, and admitted writes that are expensive to apply. */
+/* Returns true if no write waits for the leader to admit it, and no ordinary write waits for the
+ * leader's next batch.  Other requests may still be queued: keepalives, writes that lack disk
+ * space, and expensive writes that are already admitted.  A leader that is shutting down waits for
+ * this before it hands over the leadership. */
 bool writes_none_await_proposal(const struct node *node);
 /* Fails the writes whose deadline has passed at `now_ms`. UINT64_MAX fails all writes. */
 void writes_expire(struct node *node, uint64_t now_ms);

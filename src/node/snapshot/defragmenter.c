@@ -40,8 +40,8 @@ enum {
     /* Before it drops log entries, a defragmentation waits up to this long for followers that still
      * need them.  A follower that is still behind after that gets a snapshot. */
     FOLLOWER_WAIT_MS = 5000,
-    /* A defragmentation fails if the state cannot be flushed for this long because the disk is
-     * full. */
+    /* If a full disk keeps the state from being flushed, a defragmentation waits this long and then
+     * fails. */
     STALL_MS = 30 * 1000,
     /* Writes to the log are blocked while the log is copied, so it should be short by then.  A
      * defragmentation therefore first flushes the state, and drops the log entries that the flush
@@ -55,8 +55,8 @@ static const char INSTALL_ROW[] = "install";
 
 enum phase {
     IDLE,
-    /* Waits until the key versions that compaction has made obsolete are deleted, and the state is
-     * flushed to its file. */
+    /* Waits until the state is flushed to its file, and that file no longer holds the compacted
+     * versions of keys. */
     FLUSHING,
     /* Waits until the log has dropped the entries that the flushed state covers. */
     DROPPING,
@@ -85,9 +85,9 @@ struct defrag {
     uint64_t compacted;
     unsigned round;
     uint64_t begun_ms, dropping_ms, copying_ms;
-    /* `writes` counts the node's state flushes and log compactions, and `progress_ms` is when that
-     * count last changed.  A defragmentation waits for those writes before it copies the files, and
-     * uses these fields to detect that the writes have stalled. */
+    /* Before it copies the files, a defragmentation waits for state flushes and log compactions.
+     * These fields detect that the wait is stuck.  `writes` is the node's total number of flushes
+     * and compactions, and `progress_ms` is when that number last changed. */
     uint64_t writes, progress_ms;
     struct snapshot_job job;
 };

@@ -20,10 +20,10 @@
  * A node that has lost its state (health/repair.c) follows no leader, so it asks each of its peers
  * in turn for a snapshot.
  *
- * Every node that counts towards a majority must be able to rebuild the data.  So a node
- * acknowledges an entry only while its state and its log together hold all entries up to that one.
- * A follower that has no space for the snapshot therefore stays behind, even if the cluster needs
- * its acknowledgement to commit the deletes that would free space. */
+ * A follower that has no space for the snapshot stays behind, even if the cluster needs its
+ * acknowledgement to commit the deletes that would free space.  The follower must not skip the
+ * snapshot and acknowledge the later entries.  It would then count towards a majority, although it
+ * could not rebuild the data from its state and its log. */
 #include "snapshot_fetch.h"
 
 #include "../health/member_health.h"
@@ -62,7 +62,8 @@ enum {
     /* An unanswered request to the snapshot's sender is repeated after this many election
      * timeouts. */
     RETRY_TIMEOUTS = 4,
-    LOST_TIMEOUTS = 10, /* The fetch restarts after this many timeouts without progress. */
+    /* After this many election timeouts without progress, the fetch restarts. */
+    LOST_TIMEOUTS = 10,
     /* If the snapshot's sender is no longer the leader, the fetch restarts after this many election
      * timeouts without progress. */
     LEFT_TIMEOUTS = 4,
@@ -208,11 +209,11 @@ static raft_id choose_sender(const struct node *node)
                                  : node->leader;
 }
 
-/* Returns the highest log index at which a snapshot would still be useless to this node.  The
- * snapshot must end after that index:
- *   - Normally it must be newer than the applied index.
- *   - If the node has lost its state, it must cover all entries before the start of the log.
- *   - If the node lacks the space to apply its log, it must replace the whole log. */
+/* A snapshot helps this node only if it ends after the index that this function returns.
+ *
+ * Normally that is the applied index.  A node that has lost its state needs a snapshot from which
+ * its log continues: if the log begins at 100, the snapshot must reach 99, so the result is 98.  A
+ * node that lacks the space to apply its log needs a snapshot that ends beyond the whole log. */
 static raft_index useless_up_to(const struct node *node)
 {
     if (node->modes.stateless)
@@ -356,15 +357,15 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         return;
     uint64_t now = node_now(node);
     if (frame->snapshot_open_reply.file == 0) {
-        /* The sender has no snapshot yet, and asks us to retry after `wait_ms`.  fetch_run resends
-         * the request once `late` milliseconds have passed since `asked_ms`.  So set `asked_ms`
-         * back far enough that the resend is due when the wait ends. */
+        /* The sender has no snapshot yet, and asks us to retry after `wait_ms`.  There is no
+         * separate timer for that retry: fetch_run repeats the request at `asked_ms` + `late`.  So
+         * backdate `asked_ms` to make that sum equal `now` + `wait`. */
         uint64_t late = timeouts(node, RETRY_TIMEOUTS);
         uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
         if (frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS)
             fetch->source_index++;
-        /* The sender has asked us to wait before we repeat the request.  Start the timeout for lack
-         * of progress only after that wait, so that the repeated request gets the full timeout. */
+        /* A fetch also has a timeout for making no progress, which counts from `progress_ms`.  Let
+         * that timeout start when the wait ends, so that the repeated request gets all of it. */
         fetch->progress_ms = now + wait;
         fetch->asked_ms = now - (late - wait);
         return;
@@ -430,9 +431,9 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
  *
  * Returns false if this node has meanwhile caught up with the snapshot through the log.
  *
- * Also returns false if installing would destroy data.  This node's state may hold writes that the
- * snapshot lacks, and must then be saved first (set_aside.h).  That is possible only if the fetch
- * was started with `sets_state_aside`. */
+ * Also returns false if installing would destroy writes that this node's state has and the snapshot
+ * lacks.  That cannot happen if the fetch was started with `sets_state_aside`, because the
+ * installation then keeps the old state (set_aside.h). */
 static bool core_accepts(struct node *node)
 {
     struct fetch *fetch = node->fetch;
@@ -737,7 +738,7 @@ raft_id fetch_sender(const struct node *node)
 
 void fetch_fini(struct node *node)
 {
-    /* Free only the buffered chunks.  If a job of the snapshot store was still pending, the store
-     * has already released that job's bytes. */
+    /* A pending SNAPSHOT_WRITE job has a reference of its own to its chunk.  The snapshot store
+     * releases that reference, so do not release it here. */
     clear_chunks(node->fetch);
 }

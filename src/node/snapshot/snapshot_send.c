@@ -86,8 +86,8 @@ struct snapshot {
     /* While the snapshot is still being created (FILE_CREATING), only info.index is set.  The
      * finished snapshot will have at least that index. */
     struct snapshot_info info;
-    /* A compaction deletes old versions of keys gradually.  The snapshot is known to contain none
-     * of the versions that a compaction at this revision deletes. */
+    /* The revision up to which this node had finished deleting compacted versions of keys from its
+     * file when the snapshot was requested.  The snapshot contains none of those versions. */
     uint64_t swept;
     /* The encoded cluster configuration at info.index.  It is NULL if the state has not applied any
      * configuration entry from the log. */
@@ -112,12 +112,14 @@ struct receiver {
     struct snapshot *snapshot;
     bool opening; /* True while the receiver waits for its snapshot to be ready. */
     bool wait_logged;
-    /* The log index that decides whether a snapshot is recent enough for this receiver.  A follower
-     * needs a snapshot that goes beyond this index.  A backup needs one that at least reaches
-     * it. */
+    /* A snapshot for a follower must go beyond this log index.  The follower names the index in its
+     * request, and it is normally the follower's applied index.  A snapshot for a backup must at
+     * least reach this index, which is how far this node had applied when the backup was
+     * requested. */
     raft_index applied;
-    /* For a backup, the compaction revision at the time of the request.  The snapshot must not
-     * contain key versions that were compacted by then. */
+    /* For a backup, the revision up to which the history had been compacted when the client asked.
+     * Compacted key versions are deleted from the state's file only later.  The backup needs a
+     * snapshot that was taken after that deletion. */
     uint64_t compacted;
     uint64_t max_size; /* The largest snapshot that the follower can store, or 0 for no limit. */
     uint64_t request, last_contact_ms, begun_ms;
@@ -257,9 +259,9 @@ static void end_backup(struct node *node, struct receiver *receiver, enum err er
     *receiver = (struct receiver){ 0 };
     node->sender->n_backups--;
     if (snapshot != NULL) {
-        /* drop_if_unused keeps the snapshot if a read of one of its chunks is still pending.
-         * Setting `used_ms` to 0 makes the snapshot look long idle, so that the next periodic check
-         * drops it. */
+        /* Drop the snapshot now if possible.  If a chunk is still being read from it, drop_idle
+         * must drop it later.  Setting `used_ms` to 0 makes drop_idle do so without waiting for the
+         * idle timeout. */
         snapshot->used_ms = 0;
         drop_if_unused(node, snapshot);
     }
@@ -306,8 +308,8 @@ static void open_snapshot(struct node *node, struct receiver *receiver)
 
 /* Starts to create a snapshot for `follower`, or for a backup if `follower` is 0.
  *
- * Only for a backup does this node also let the state machine validate the rows.  A follower
- * validates the rows that it receives, but a client that takes a backup might not. */
+ * A follower validates the rows that it receives, but a client that takes a backup might not.  So
+ * for a backup, this node validates the rows itself (`checks`). */
 static void create_snapshot(struct node *node, struct snapshot *snapshot, raft_id follower)
 {
     *snapshot = (struct snapshot){ .state = FILE_CREATING,
@@ -349,22 +351,25 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
             snapshot->info.index > receiver->applied && fits(receiver, snapshot->info.space));
 }
 
-/* Returns the lowest log index that a snapshot for a follower must include.  This is the index of
- * the latest cluster configuration if that is committed, and otherwise the index of the applied
- * configuration.
+/* Returns the lowest log index at which a snapshot for a follower may be taken.
  *
- * A snapshot is sent together with the configuration at its index, and this node no longer knows
- * older configurations.  The limit often matters, because a new member asks for a snapshot right
- * after the configuration change that added it. */
+ * A snapshot is sent with the cluster configuration that was in effect at its index.  But this node
+ * forgets a configuration once it applies the next one.  So the snapshot must not be older than the
+ * applied configuration, at[0].  If the latest configuration is committed, it is about to be
+ * applied, so the snapshot must include that one.  This case is common: a new member asks for a
+ * snapshot right after the change that added it. */
 static raft_index configuration_index(const struct node *node)
 {
     raft_index latest = configs_last_index(node);
     return latest <= node->commit ? latest : node->configs->at[0].index;
 }
 
-/* Returns true if the state's file is recent enough to be sent as a snapshot to `receiver`, which
- * is a follower or a backup client.  The file lacks the changes that are still in the write
- * buffer. */
+/* A snapshot is read from the state's file, which lacks the changes that are still in the write
+ * buffer.  Returns true if enough changes have been flushed to make a snapshot for `receiver`.
+ *
+ * A follower needs a file that goes beyond `receiver->applied`, and that reaches
+ * configuration_index.  A backup needs a file that reaches `receiver->applied`, and that no longer
+ * has the key versions that were compacted before the request. */
 static bool is_flushed_for(const struct node *node, const struct receiver *receiver)
 {
     raft_index durable = statemachine_durable(node->sm);
@@ -447,9 +452,9 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         return false;
     }
     if (chosen == NULL) {
-        /* No existing snapshot suits this receiver, so try to create one.  First delete the unused
-         * snapshots.  That happens in the background, so the slots that it frees help only a later
-         * call. */
+        /* No existing snapshot suits this receiver, so try to create one.  Delete the unused
+         * snapshots to make room in `files`.  The deletion runs in the background, so if `files` is
+         * full now (`slot` is NULL), the receiver has to try again later. */
         sender_drop_unused(node);
         const struct peer *peer = peers_find(node, receiver->follower);
         bool paused = peer != NULL && node_now(node) < peer->next_snapshot_ms;
@@ -501,10 +506,11 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
                                        .applied = frame->snapshot_open.applied,
                                        .max_size = frame->snapshot_open.max_size };
         if (choose_snapshot(node, receiver)) {
-            /* The follower may have restarted its fetch merely because this node's disk is slow.
-             * If the follower gets the same snapshot again, keep the transfer's number, so that the
-             * chunk reads that are already queued stay valid.  With a new number, the chunks would
-             * be read again, behind those queued reads. */
+            /* The follower may have restarted its fetch only because this node's disk is slow.
+             * Reads for its earlier chunk requests are then still queued, tagged with the old
+             * `receiver->number`.  Keep that number if the snapshot is the same.  Otherwise those
+             * chunks would be discarded and read again, which would load the slow disk even
+             * more. */
             if (receiver->snapshot == before.snapshot)
                 receiver->number = before.number;
             return;

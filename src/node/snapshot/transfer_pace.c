@@ -9,11 +9,10 @@
 
 #include <holdfast/arithmetic.h>
 
-/* A transfer's rate limit grows in steps of 1/GROWTH_PART.
+/* GROWTH_PART: each increase raises a transfer's rate limit by 1/GROWTH_PART of its value.
  *
- * The event loop's timers have a resolution of one millisecond, so a chunk is often read later than
- * the rate limit would allow.  The transfer may then go faster, to make up for at most BURST_US of
- * lost time. */
+ * BURST_US: a timer may fire a millisecond late, and such delays would keep a transfer below its
+ * rate limit.  So a transfer that has fallen behind may catch up, but by no more than this time. */
 enum { GROWTH_PART = 8, BURST_US = 2000 };
 
 void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t commits,

@@ -33,9 +33,9 @@ struct charge_limit {
     /* The time at which `quorum`, `has_all_reports` and `copies_free_bytes` must be recomputed.  It
      * is reset to 0 when a member sends a new report of its disk space. */
     uint64_t valid_until_ms;
-    /* The value that the counter `space_sample.changes` had when `quorum` was last computed from
-     * the members' space reports.  If the counter has moved on, this node's own report has changed,
-     * so `quorum` must be recomputed. */
+    /* The counter `space_sample.changes` goes up when this node's own space report changes.  This
+     * is the counter's value when `quorum` was last computed.  If the two differ, `quorum` must be
+     * recomputed. */
     uint32_t own_changes;
     /* The log index of the configuration whose voters `quorum` describes. */
     raft_index configuration_index;
@@ -183,9 +183,10 @@ enum space_outcome charge_limit_request_space(struct node *node, const struct op
 
 struct blob *charge_limit_next_command(const struct node *node)
 {
-    /* The charge limit caps the disk space that writes may use, and the leader changes it through
-     * the log.  A new leader's log may hold a change that is not applied yet.  So the leader
-     * proposes no new limit until it has applied an entry of its own term. */
+    /* The decision below depends on the current charge limit (the cap on the disk space that writes
+     * may use), as the state machine knows it.  On a new leader, that value may be outdated,
+     * because the log may hold a newer limit that is not applied yet.  So wait until an entry of
+     * this term has been applied. */
     if (statemachine_applied_term(node->sm) != node->term)
         return NULL;
     struct leader_facts leader = leader_facts(node);

@@ -1,6 +1,8 @@
-/* snapshot_space.c - tracks how much disk space an outgoing snapshot occupies.  A snapshot that is
- * read directly from the state's file keeps LMDB from reusing freed pages.  When space_decide.c
- * finds that too costly, this file has the snapshot moved to a temporary file. */
+/* snapshot_space.c - tracks how much disk space an outgoing snapshot occupies.
+ *
+ * A snapshot that is read directly from the state's file keeps LMDB from reusing freed pages.
+ * space_decide.c decides when that costs too much space.  This module then asks the snapshot store
+ * to move the snapshot to a temporary file. */
 #include "snapshot_space.h"
 
 #include "space.h"
@@ -57,9 +59,10 @@ void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
 void snapshot_space_run(struct node *node, struct snapshot_space *space)
 {
     struct snapshot_facts facts = snapshot_facts(node, space);
-    /* Track the size of the state file that the snapshot reads.  A defragmentation or an installed
-     * snapshot may replace that file.  Stop tracking then, because the space measurements describe
-     * the new file. */
+    /* Keep `file_bytes` up to date: it is the size of the state file from which this snapshot is
+     * read.  A defragmentation or the installation of another snapshot may replace that file.  This
+     * snapshot then still reads the old file, but space_last_sample measures the new one.  So keep
+     * the old size in that case. */
     if (!facts.is_file_replaced) {
         uint64_t allocated_bytes = space_last_sample(node)->state.space.allocated_bytes;
         space->file_bytes = max_u64(space->file_bytes, allocated_bytes);

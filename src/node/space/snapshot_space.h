@@ -18,9 +18,10 @@
 struct snapshot_space {
     enum snapshot_hold held;
     uint64_t size;
-    /* How often the state's file had been replaced (by an installed snapshot or a defragmentation)
-     * when this outgoing snapshot was requested.  If the count is higher later, this snapshot is
-     * reading a file that is no longer the current state. */
+    /* The node counts how many times an installed snapshot or a defragmentation has replaced the
+     * state's file.  This is the count at the time when this outgoing snapshot was requested.  If
+     * the node's count is higher now, this snapshot is reading a file that has since been
+     * replaced. */
     uint64_t replacements;
     uint64_t file_bytes; /* The size of the state file that the snapshot reads. */
     /* The bytes of free pages that LMDB could not reuse because of open read transactions, measured
@@ -36,9 +37,9 @@ struct snapshot_space snapshot_space_begin(const struct node *node);
 void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
                                const struct snapshot_job *copy);
 /* An outgoing snapshot is normally read from an open LMDB read transaction, which keeps freed pages
- * from being reused.  If that has come to cost too much disk space, this function submits a
- * SNAPSHOT_SPOOL job, which moves the snapshot to a temporary file.  That job gets the same `user`
- * as the SNAPSHOT_COPY job that created the snapshot. */
+ * from being reused.  If those pages take too much disk space, this function submits a
+ * SNAPSHOT_SPOOL job, which moves the snapshot to a temporary file.  The job's `user` pointer is
+ * copied from the SNAPSHOT_COPY job that created the snapshot. */
 void snapshot_space_run(struct node *node, struct snapshot_space *space);
 /* Call when the SNAPSHOT_SPOOL job has finished, whether it succeeded or not. */
 void snapshot_space_on_spooled(struct snapshot_space *space);

@@ -28,8 +28,9 @@ enum {
     /* If a flush has waited this long for disk space, the node counts as unable to apply
      * entries. */
     BLOCKED_FLUSH_MS = 1000,
-    /* If a node has no disk space to apply entries, it waits this long before it asks another node
-     * for a snapshot.  The node often recovers by itself in that time. */
+    /* A node that has no disk space to apply entries asks for a snapshot after this time.  The
+     * snapshot may fit although the entries do not, because later deletes may have shrunk the data.
+     * The node does not ask at once, because it often recovers by itself. */
     STALL_BEFORE_SNAPSHOT_MS = 3000,
 };
 
@@ -39,7 +40,8 @@ struct allocator {
     /* The last time at which a write that waits for space asked for `demand.wanted_bytes` to be
      * allocated. */
     uint64_t wanted_ms;
-    /* True if the last measurement of disk space led to a request that the store allocate more. */
+    /* True if we asked the store to allocate more disk blocks after the last measurement.  The file
+     * may then have grown, so space_on_storage measures again. */
     bool is_allocating;
 };
 
@@ -141,11 +143,12 @@ const struct space_sample *space_sample_now(struct node *node)
     }
     sample_log(node);
     sample_state(node);
-    /* If this node has no space to apply entries, it reports no free space.  The leader then does
-     * not count on this node when it checks whether a majority has space for a write.
+    /* If this node has no space to apply entries, it reports no free space for its state
+     * (`free_bytes`) or its log (`entry_bytes`).  The leader then does not count on this node when
+     * it checks whether a majority has space for a write.
      *
-     * The node also reports that its log is full, unless `logs_only` is set.  That flag means that
-     * the other voters have no majority without this node, and could not even commit a delete. */
+     * With `logs_only`, the other voters have no majority without this node.  It then still reports
+     * its log's free space, or else the cluster could not even commit a delete. */
     if (node_is_out_of_space(node)) {
         sample->report.free_bytes = 0;
         if (!node->modes.logs_only)
@@ -218,10 +221,11 @@ bool space_wants_flush(const struct node *node)
     return space_decide_flush(&facts);
 }
 
-/* Returns true if a lack of disk space keeps the node from applying entries.  While there are
- * changes to flush, the flush may free space for the next entry.  So the node is stuck only if the
- * flush itself has been blocked for BLOCKED_FLUSH_MS, or if an entry waits and nothing is left to
- * flush. */
+/* Returns true if a lack of disk space keeps the node from applying entries.
+ *
+ * If there are changes to flush, the flush may free space.  The node is then stuck only once the
+ * flush has been blocked for BLOCKED_FLUSH_MS.  With nothing to flush, the node is stuck as soon as
+ * an entry waits for space. */
 static bool cannot_apply(const struct node *node)
 {
     const struct space *space = node->space;
@@ -242,10 +246,8 @@ bool space_is_stalled(const struct node *node)
     return node->space->stalled_since_ms != 0;
 }
 
-/* Returns true if this node has lacked the disk space to apply entries for so long that it should
- * ask for a snapshot.  Returns false while another process (`pinned_by`) holds an LMDB read
- * transaction that keeps free pages from being reused, because the space returns when that
- * transaction ends. */
+/* A snapshot is not needed while another process (`pinned_by`) holds an LMDB read transaction that
+ * keeps free pages from being reused.  The space returns by itself when that transaction ends. */
 bool space_needs_snapshot(const struct node *node)
 {
     const struct space *space = node->space;
@@ -266,9 +268,9 @@ bool space_take_for_log(struct node *node, uint64_t bytes)
     const struct store_space *file = &space->sample.log.space;
     /* The entries may leave most of their last page empty, so count one extra page. */
     bytes += file->page_bytes;
-    /* While an old read transaction keeps LMDB from reusing freed pages, each commit uses more
-     * space than the size of its entries.  The free space must then be measured before every
-     * append. */
+    /* Between measurements, the free space is estimated by subtracting `appended_bytes`.  But an
+     * old read transaction can keep LMDB from reusing freed pages (`pinned_bytes`).  Each commit
+     * then uses more space than the estimate assumes, so measure before every append. */
     bool is_sample_outdated =
         space->appended_bytes >= space_budget_step(file) || file->pinned_bytes > 0;
     if (is_sample_outdated || !log_can_append(space, bytes))
@@ -293,13 +295,13 @@ bool space_accepts_entries(struct node *node, const struct record *records,
             size += bytes[i].size;
     if (size == 0)
         return true;
-    /* A node that has no space to apply entries will need a snapshot, and may have to delete its
-     * state to make room for it.  Deleting the state is allowed only if the snapshot is newer than
-     * the node's whole log.  So the node refuses new entries, which lets the leader's snapshot get
-     * ahead of this log.
+    /* Refuse new entries while this node has no space to apply them.  The node will need a
+     * snapshot, and may have to delete its state to make room for it.  That is safe only if the
+     * snapshot is newer than every entry that the node has acknowledged.  If the log kept growing,
+     * no snapshot would ever be new enough.
      *
-     * The node keeps accepting entries if `logs_only` is set, because the other voters then cannot
-     * commit without it. */
+     * The exception is `logs_only`, which means that the other voters have no majority without this
+     * node. */
     if (space_is_stalled(node) && !node->modes.logs_only)
         return false;
     return space_take_for_log(node, size);

@@ -85,9 +85,9 @@ static bool is_near_quota(const struct state_account *account)
 
 /* Updates whether the quota counts as used up, given the `result` of an applied command.
  *
- * The data size alone cannot tell: it rarely reaches the quota exactly, because a write that would
- * exceed the quota is refused.  So the quota counts as used up from the time that it refuses a
- * write until the data shrinks or the quota changes. */
+ * Comparing the data size with the quota would not work.  A write that would exceed the quota is
+ * refused, so the data usually stops just short of the quota.  Instead, the quota counts as used up
+ * from the first refused write until the data shrinks or the quota changes. */
 void space_alarm_on_applied(struct space_alarm *alarm, const struct node *node,
                             const struct command_result *result)
 {
@@ -123,12 +123,14 @@ void space_alarm_on_new_state(struct space_alarm *alarm)
 
 static bool is_disk_low(const struct space_sample *sample, const struct state_account *account)
 {
-    /* The disk counts as low if the free space is less than a fifth of `keys_bytes` plus the free
-     * space.  In other words, the free space is less than a quarter of `keys_bytes`. */
+    /* The disk counts as low when it is over 80% full, counting only the space of the current keys
+     * (`keys_bytes`) and the free space.  The free space is then less than a quarter of
+     * `keys_bytes`. */
     uint64_t keys_bytes = account->data_bytes + account->durable.prepaid;
     uint64_t warn_below = max_u64(keys_bytes / (LOW_DIVISOR - 1), DISK_RESERVE_BYTES);
-    /* The node never allocates the disk's last LOG_LEAVES_DISK_BYTES.  If less than that is free,
-     * another program must have filled the disk. */
+    /* The disk also counts as low if less than LOG_LEAVES_DISK_BYTES of it is free, however much
+     * room the node's own files still have.  The node always leaves that much free, so another
+     * program must have filled the disk. */
     bool is_disk_exhausted = store_usable_disk_bytes(&sample->state.space) < LOG_LEAVES_DISK_BYTES;
     return sample->report.free_bytes < warn_below || is_disk_exhausted;
 }

@@ -24,8 +24,9 @@ struct space_alarm {
     uint64_t low_ms;
     uint64_t next_disk_warning_ms, next_quota_warning_ms;
 
-    /* When the quota last caused a write to be refused, these were the quota and the size of the
-     * data.  `refused_quota` is reset to 0 once the data shrinks or the quota changes. */
+    /* The quota and the size of the data (capped at the quota) at the time of the last write that
+     * the quota refused.  `refused_quota` is reset to 0 once the data shrinks or the quota
+     * changes. */
     uint64_t refused_quota, refused_data_bytes;
     /* True if this node has logged a warning that its --quota differs from the leader's, and the
      * two still differ. */
@@ -42,8 +43,9 @@ void space_alarm_on_refusal(struct space_alarm *alarm, const struct node *node,
 /* Records whether the quota is used up, judging by the `result` of an applied log entry. */
 void space_alarm_on_applied(struct space_alarm *alarm, const struct node *node,
                             const struct command_result *result);
-/* Call when a snapshot has replaced the state.  If the quota was recorded as used up because a
- * write was refused, clears that record. */
+/* Call when a snapshot has replaced the state.  The alarm counts the quota as used up once a write
+ * has been refused for exceeding it.  This function forgets such a refusal, which concerned the old
+ * state. */
 void space_alarm_on_new_state(struct space_alarm *alarm);
 /* Logs the warnings that are due.  Call once a second. */
 void space_alarm_tick(struct space_alarm *alarm, const struct node *node,

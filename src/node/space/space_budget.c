@@ -17,12 +17,12 @@ enum {
     /* Disk space for a file is allocated at least this many pages beyond what the file needs now,
      * so that a write after a quiet period does not have to wait for an allocation. */
     AHEAD_PAGES_MIN = 512,
-    /* At most this many pages are preallocated beyond what a file needs now, because files never
-     * shrink. */
+    /* A file gets at most this many pages beyond what it needs now.  Files never shrink, so
+     * preallocating too much would waste disk space for good. */
     AHEAD_PAGES_MAX = 16 * 1024,
-    /* A file is allocated ahead of its need by at most AHEAD_PAGES_MIN plus a sixteenth of the
-     * disk's free space.  The rest is left because the log and the state share the disk, possibly
-     * with other nodes. */
+    /* The space that is preallocated for a file is at most AHEAD_PAGES_MIN pages plus a sixteenth
+     * of the disk's free space.  One file must not take it all, because the log, the state and
+     * possibly other nodes share the disk. */
     AHEAD_DISK_DIVISOR = 16,
 };
 
@@ -51,8 +51,9 @@ static uint64_t capacity(const struct store_space *file, uint64_t disk_left_byte
 }
 
 /* Returns the size to which the file should be preallocated now, or 0 to leave it as it is.  The
- * size is `needed_bytes` plus a margin of about what was written in the last two seconds.  The file
- * grows again only when half of the margin is used up, so that allocations are few and large. */
+ * size is `needed_bytes` plus a margin.  The margin grows with `recent_bytes`, which is about what
+ * was written in the last two seconds.  To keep allocations few and large, the result is 0 while at
+ * least half of the margin is still allocated. */
 static uint64_t allocation(const struct store_space *file, uint64_t needed_bytes,
                            uint64_t recent_bytes, uint64_t disk_left_bytes)
 {
@@ -115,22 +116,21 @@ struct log_budget space_budget_log(const struct log_facts *facts)
 /* ---- the state */
 
 enum {
-    /* A flush of the state must leave this much of the disk free, for the log.  Normally the state
-     * must leave the whole reserve of 16 MiB.  A flush may use half of it, so that a node that is
-     * slightly short of space can still apply committed entries. */
+    /* A flush of the state must leave this many bytes of the disk free for the log.  New writes are
+     * admitted only if they leave all of DISK_RESERVE_BYTES free.  A flush may go further, so that
+     * a node that is slightly short of space can still apply committed entries. */
     FLUSH_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
     /* On a copy-on-write file system, blocks that the store has preallocated are no guarantee of
      * space: after a file system snapshot, overwriting them needs new blocks.  So new data must
      * also fit into the disk's free space, with this many bytes left over. */
     COPY_ON_WRITE_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* A transaction that runs out of space halfway reports only the space that it needed up to that
-     * point.  The node multiplies the reported amount by this factor before allocating, so that a
-     * large transaction needs few attempts. */
+    /* A client's transaction that runs out of space stops halfway, so the node learns only how much
+     * space it needed up to that point (`wanted_bytes`).  The node allocates this many times that
+     * amount, so that a large transaction succeeds after few attempts. */
     WANTED_FACTOR = 2,
-    /* If the state has fewer free pages than this, its space counts as tight, and compacted history
-     * and unused snapshots are removed at once.  If they were removed at the usual pace, a burst of
-     * writes could use up the remaining pages first.  The value is the most pages that are ever
-     * preallocated for a file. */
+    /* If the state has fewer free pages than this, a burst of writes could soon fill it.  Its space
+     * then counts as tight: the node deletes compacted history and unused snapshots at once,
+     * instead of gradually. */
     TIGHT_PAGES = AHEAD_PAGES_MAX,
 };
 
@@ -151,9 +151,9 @@ struct state_budget space_budget_state(const struct state_facts *facts)
     uint64_t capacity_bytes = capacity(file, DISK_RESERVE_BYTES);
     uint64_t free_bytes = excess(capacity_bytes, occupied);
     /* Each write is charged the bytes that it may add to the file, and `charge_limit` caps the
-     * running total of all charges.  The limit is the total at the last flush, plus the file's
-     * unoccupied space.  If `occupied` exceeds the file's allocated size, the limit is lower than
-     * that total. */
+     * running total of all charges.  On top of the total at the last flush, the limit allows what
+     * still fits into the file: `allocated_bytes` - `occupied`.  That difference may be
+     * negative. */
     uint64_t charge_limit = excess(facts->flushed.charged + file->allocated_bytes, occupied);
     if (file->copies_on_write) {
         uint64_t disk_bytes = min_u64(store_usable_disk_bytes(file), INT64_MAX);
@@ -189,16 +189,17 @@ bool space_reserves_fit(const struct state_stats *state, struct charges flushed,
 /* ---- the write buffer */
 
 enum {
-    /* Applying log entries must leave this many of the state file's spare pages unused.  The margin
-     * is needed because the state machine can stop only between operations, and so may change a few
-     * more rows than its budget allows. */
+    /* The state's file has STATE_RESERVE_PAGES spare pages.  Applying log entries must leave this
+     * many of them unused.  The state machine is told how many rows it may change, but it can stop
+     * only between operations, and so may change a few more.  The margin has room for those
+     * rows. */
     ENTRY_MARGIN_PAGES = STATE_RESERVE_PAGES / 2,
-    /* The state's file has STATE_RESERVE_PAGES spare pages.  Deleting compacted history must leave
-     * this many of them unused.  Applying entries must leave more, so that the deletion, which
-     * frees space, can continue when entries no longer fit. */
+    /* Deleting compacted history must leave this many of the state file's spare pages unused.  This
+     * margin is smaller than ENTRY_MARGIN_PAGES, so that the deletion can still run, and free
+     * space, when log entries no longer fit. */
     SWEEP_MARGIN_PAGES = STATE_RESERVE_PAGES / 4,
-    /* The most pages that a flush can write for each page in use.  At worst, it copies the page and
-     * splits the copy in two. */
+    /* In the worst case, a flush of the write buffer turns one existing page into two new ones:
+     * LMDB copies the page, and then splits the copy. */
     PAGES_AFTER_SPLIT = 2,
 };
 
@@ -216,18 +217,18 @@ uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_b
                            const struct buffer_facts *buffer, uint64_t entry_bytes)
 {
     uint64_t buffered = largest_flush(state, &buffer->open) + largest_flush(state, &buffer->sealed);
-    /* The log entry being applied has `entry_bytes` bytes.  But the state machine refuses writes
-     * once they have added `chargeable_bytes` more bytes, so the entry's values need at most that
-     * much space. */
+    /* Estimate the space for the values that the log entry will store.  The values are no larger
+     * than the entry.  Nor can they exceed `chargeable_bytes`, because the state machine refuses
+     * writes beyond that amount. */
     uint64_t values = min_u64(entry_bytes, buffer->chargeable_bytes);
     uint64_t left_pages = entry_bytes > 0 ? ENTRY_MARGIN_PAGES : SWEEP_MARGIN_PAGES;
     uint64_t spare = excess(flushable_bytes, buffered + values + pages(&state->space, left_pages));
     return spare / pages(&state->space, STATE_ROW_REWRITE_PAGES);
 }
 
-/* At worst, a write stores all the data in its command, plus a copy of all existing data (as a
- * revert can).  Each of those bytes is assumed to take up to CHARGE_PER_BYTE_MAX bytes on disk,
- * because each key is stored in several tables, whose pages may be half empty. */
+/* The largest possible write stores a command of the maximum size, and also copies all existing
+ * data, as a revert can.  One byte of data may take up to CHARGE_PER_BYTE_MAX bytes on disk: keys
+ * are stored in several tables, and the pages of those tables may be half empty. */
 uint64_t space_budget_largest_charge(uint64_t stored_bytes)
 {
     enum { CHARGE_PER_BYTE_MAX = 16 };

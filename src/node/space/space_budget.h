@@ -2,9 +2,9 @@
  * space_measure.c.  docs/internals/SPACE.md has a worked example, and lists the safety margins.
  *
  * The *charge* of a write is the most that it can add to the state's file.  Each node promises the
- * leader that it has space for writes up to a total charge of `charge_limit`.  The promise counts
- * only disk blocks that the node's files already own, because another program can take any other
- * block at any time.
+ * leader that it has space for writes until the running total of all charges reaches
+ * `charge_limit`.  The promise counts only disk blocks that the node's files already own, because
+ * another program can take any other block at any time.
  *
  * The state's file and the disk are divided like this:
  *
@@ -14,7 +14,8 @@
  *                                     |<-------------- free_bytes --------------->|
  *
  * Pinned pages are free pages that LMDB cannot reuse, because an old read transaction can still see
- * them. */
+ * them.  `reserve_bytes` is kept free so that keys can still be deleted on a full disk.  "Growth"
+ * is the free disk space into which the file may still grow. */
 #ifndef NODE_SPACE_SPACE_BUDGET_H
 #define NODE_SPACE_SPACE_BUDGET_H
 
@@ -43,7 +44,9 @@ struct log_budget {
     /* The size of the largest entry that the log could take if its file grew and its old entries
      * were dropped. */
     uint64_t entry_bytes;
-    uint64_t free_bytes; /* How much more the log may use to keep old entries for followers. */
+    /* How many more bytes the log can hold without using the disk's reserve.  Old entries that are
+     * kept for followers must not use that reserve. */
+    uint64_t free_bytes;
     /* True if space is so short that the log should drop every entry whose changes are already
      * flushed to the state's file. */
     bool is_short;
@@ -64,18 +67,18 @@ struct state_budget {
      * reused while LMDB read transactions are open. */
     uint64_t occupied_bytes;
     uint64_t capacity_bytes; /* The size that the state file could reach on this disk. */
-    /* The limit on writes that this node reports to the leader.  Each write is charged the most
-     * bytes that it can add to the state file.  The file has enough disk blocks as long as the sum
-     * of all charges so far stays within this limit. */
+    /* Each write is charged the most bytes that it can add to the state file, and the state keeps a
+     * running total of those charges.  This is how high the total may rise before the file's
+     * allocated disk blocks could run out.  The node reports this limit to the leader. */
     uint64_t charge_limit;
     /* How many bytes of new data the file could take if it grew to `capacity_bytes`.  This figure
      * ignores the changes in the write buffer, which will use some of the space when they are
      * flushed. */
     uint64_t free_bytes;
-    /* The most space that flushes of the state may use.  This is more than `free_bytes`, because
-     * this node must apply every committed write, even one that was admitted because other members
-     * had space for it.  So flushes may also use `reserve_bytes`, and half of the 16 MiB that are
-     * normally left free on the disk. */
+    /* The most space that flushes of the state may use.  A write can commit because a majority has
+     * space for it, even if this node has none, and this node must still apply it.  So flushes may
+     * go beyond `free_bytes`: they may also use `reserve_bytes`, and half of the space that is
+     * normally left free on the disk (DISK_RESERVE_BYTES). */
     uint64_t flushable_bytes;
     /* True if the state has so little free space that the node should reclaim space at once. */
     bool is_tight;

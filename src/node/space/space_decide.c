@@ -1,15 +1,15 @@
-/* space_decide.c - decides what to do when disk space is short.  The main function is
- * space_decide_write.
+/* space_decide.c - decides what to do when disk space is short.  The main function,
+ * space_decide_write, tells the leader whether to propose a write, delay it or refuse it.
  *
  * Safety does not depend on these decisions.  Each write has a *charge*, the most bytes that it can
- * add to the state's file.  The state machine enforces a limit on the total charge when it applies
- * an entry (src/statemachine/charges.c).  The leader delays a write for only two reasons: to avoid
- * logging an entry that would be refused, and to allow time for space to be freed.
+ * add to the state's file.  The state machine refuses an entry that would take the total charge
+ * over a limit (src/statemachine/charges.c).  The leader checks first only to avoid logging such an
+ * entry, and to allow time for space to be freed.
  *
  * The state machine lets some small writes exceed the limit by a certain amount, the *overdraft*.
- * The leader does not track how much of the overdraft is left.  It assumes a charge of 0 for such a
- * write, and proposes it.  If the overdraft is used up, the state machine refuses the write.  The
- * write then comes back here with its real charge, and needs free space like any put. */
+ * The leader does not track how much of the overdraft is left, and proposes such a write with a
+ * charge of 0.  If the overdraft is used up, the state machine refuses the write and reports the
+ * real charge.  The leader then decides again with that charge, as for any put. */
 #include "space_decide.h"
 
 #include <holdfast/arithmetic.h>
@@ -18,10 +18,10 @@
 /* ---- writes */
 
 enum {
-    /* Free space is counted in steps of 64 pages, and the alarm `no_space` is raised when less than
-     * one step is free.  As long as compacting old versions can free space, writes must leave this
-     * many steps free (the *headroom*).  Compaction thus runs before the alarm is reached, so a
-     * workload that only overwrites existing keys never raises the alarm. */
+    /* The alarm `no_space` is raised when less than one step (64 pages) of space is free.  A
+     * workload that only overwrites keys should never raise it, because compacting the old versions
+     * frees the space again.  So if a write would leave fewer than this many steps free (the
+     * *headroom*), and a compaction could help, the write waits for that compaction. */
     HEADROOM_STEPS = 2,
     /* A leader that lacks space for a write may hand the leadership to a member with more space.
      * That member must have room for the write plus this many times `step_bytes`.  Even equal disks
@@ -64,10 +64,12 @@ static bool compaction_may_help(const struct leader_facts *leader, const struct 
     return may_wait && leader->can_compact && bytes <= free_at_best;
 }
 
-/* Returns the free space that a majority of the voters must have for the write.  Normally that is
- * write->charge, the most bytes that the write can add.  If compacting the history could free more
- * space, the result also includes some headroom, so that the write does not raise the alarm for low
- * disk space. */
+/* Returns the free space that a majority of the voters must have before the write is accepted.
+ * Normally that is write->charge, the most bytes that the write can add.
+ *
+ * A write that takes the last free space raises the alarm `no_space`.  If compacting the history
+ * can avoid that, the result also includes headroom().  The write then waits for the compaction
+ * instead of filling the disk. */
 static uint64_t needed_by(const struct leader_facts *leader, const struct write_facts *write)
 {
     if (write->charge == 0)
@@ -78,12 +80,14 @@ static uint64_t needed_by(const struct leader_facts *leader, const struct write_
     return leaves_headroom ? with_headroom : write->charge;
 }
 
-/* Returns true if the write fits within two limits on disk space.
+/* Returns true if there is disk space for the write.  There are three checks:
+ *   - The write's entry must fit into the logs of a majority of the voters.
+ *   - The data that it adds must stay within `logged->charge_limit`.  That limit was replicated
+ *     through the Raft log, and the state machine will enforce it.
+ *   - The data must also fit into the space that a majority has last reported, which may be less.
  *
- * The first limit was replicated through the Raft log (`logged`), and the state machine will
- * enforce it.  The second limit follows from the free space that a majority of the members have
- * last reported (`quorum`), and may be lower.  A new leader checks only the first limit until a
- * majority has reported. */
+ * Until a majority has reported to a new leader (`quorum->is_known`), only the second check
+ * applies. */
 static bool is_promised_space(const struct leader_facts *leader, const struct write_facts *write)
 {
     const struct space_quorum *quorum = &leader->quorum;
@@ -113,8 +117,9 @@ static bool successor_may_help(const struct leader_facts *leader, const struct w
         *free_bytes = 0;
         return true;
     }
-    /* If the write does not fit into the leader's own log, a successor needs only enough free space
-     * for this write.  Otherwise successor_free_bytes says how much it needs. */
+    /* A successor normally needs room for the write plus a margin, so that the leadership does not
+     * bounce between nearly full members.  The margin is waived if the write does not even fit into
+     * this leader's own log. */
     bool own_log_fits = fits_log(leader, write, &leader->own);
     *free_bytes = own_log_fits ? successor_free_bytes(leader, write->charge) : write->charge;
     return others->free_bytes >= *free_bytes && fits_log(leader, write, others);
@@ -140,19 +145,21 @@ struct write_decision space_decide_write(const struct leader_facts *leader,
         return (struct write_decision){ WRITE_REFUSE_TOO_LARGE, 0 };
     if (!logs_fit || write->is_revert)
         return (struct write_decision){ WRITE_REFUSE_FULL, 0 };
-    /* Refuse the write, but ask for a compaction of old versions, so that the client's retry finds
-     * enough space.  The write's size (`charge`) is capped at COMMAND_SIZE_MAX here.  Otherwise a
-     * huge write could make us discard far more history than an ordinary write does. */
+    /* Refuse the write, but ask for a compaction that leaves `for_retry` bytes free, so that the
+     * client's retry can succeed.  Count at most COMMAND_SIZE_MAX bytes for the write.  Otherwise
+     * one huge write could make us discard a large part of the history. */
     uint64_t for_retry = max_u64(headroom(leader), min_u64(write->charge, COMMAND_SIZE_MAX));
     return (struct write_decision){ WRITE_REFUSE_FULL, for_retry };
 }
 
-/* Returns true if the leader should propose a log entry with new limits on space: the quota, and
- * the charge limit, which caps how much more may be written to disk.
+/* Returns true if the leader should propose a log entry with new limits on space.  There are two
+ * limits: the quota, and the charge limit, which caps how much may be written to disk.
  *
- * To save log entries, small changes of the charge limit are ignored.  A higher charge limit is
- * proposed only if a write is waiting for space, or if it would more than double the amount that
- * may still be written. */
+ * A changed quota is always proposed.  The charge limit follows the free disk space and changes all
+ * the time, so to save log entries it is proposed only in these cases:
+ *   - It has fallen by more than `step_bytes`.
+ *   - It has risen, and a write is waiting for space.
+ *   - It has risen by more than `step_bytes`, and by more than is left under the old limit. */
 bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 {
     const struct state_account *logged = &leader->logged;
@@ -176,22 +183,25 @@ struct compaction_need space_decide_need(const struct leader_facts *leader,
     const struct space_quorum *quorum = &leader->quorum;
     uint64_t data_bytes = leader->logged.data_bytes;
 
-    /* A write that was refused for lack of space causes an early compaction, but only up to the
-     * revision at which the write was refused.  Once that revision is compacted, ask only for
-     * headroom(), the small amount of free space that keeps the cluster from counting as full. */
+    /* After a write is refused for lack of space, `need.free_bytes` asks compaction to make room
+     * for a retry.  That request must not keep discarding history that is newer than the refusal.
+     * So once the older history is compacted, lower the request to headroom(), which is just enough
+     * for the cluster not to count as full. */
     if (compacted >= need.refused_revision)
         need.free_bytes = min_u64(need.free_bytes, headroom(leader));
 
-    /* Deleting a key frees no disk space until the history is compacted.  So if the cluster was
-     * full, and clients have since deleted at least headroom() bytes, request a compaction that
-     * frees that much space.  That is enough to end the space alarm. */
+    /* Clients may delete keys to make room in a full cluster, but that frees no disk space until
+     * the history is compacted.  `peak_data_bytes` is the largest size of the data since the
+     * cluster became full.  Once the data is headroom() bytes below that peak, ask for a compaction
+     * that leaves headroom() bytes free.  The cluster then no longer counts as full. */
     if (data_bytes + headroom(leader) <= need.peak_data_bytes)
         need.free_bytes = max_u64(need.free_bytes, headroom(leader));
     bool is_full = quorum->with_leader.free_bytes < headroom(leader);
     need.peak_data_bytes = is_full ? max_u64(need.peak_data_bytes, data_bytes) : data_bytes;
 
-    /* `need.free_bytes` is the free disk space that a compaction should achieve.  Clear it once any
-     * majority of the voters has that much free, even a majority without this leader. */
+    /* `need.free_bytes` is the free disk space that a compaction should achieve.  No compaction is
+     * needed once a majority of the voters has that much free.  A majority without this leader is
+     * enough, because another leader could then accept the writes. */
     uint64_t free_bytes =
         max_u64(quorum->with_leader.free_bytes, quorum->without_leader.free_bytes);
     if (need.free_bytes <= free_bytes)
@@ -207,13 +217,14 @@ bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t nee
 /* ---- flushes and reports */
 
 enum {
-    /* Until a write is flushed, its worst-case size is counted against the free space.  The flush
-     * corrects this to the real size, which is usually smaller.  So a node flushes once its
-     * unflushed writes count for more than an eighth of its free space. */
+    /* An unflushed write is counted against the free space at its worst-case size.  The real size
+     * is usually smaller, and a flush gives the difference back.  A node flushes for that purpose
+     * once its unflushed writes count for more than an eighth of its free space. */
     UNFLUSHED_DIVISOR = 8,
-    /* When old versions of keys are deleted, their disk space is freed only by the next flush.
-     * That flush is urgent once the history (the changes since the last compaction) is as large as
-     * a quarter of the free space. */
+    /* Deleting old versions of keys frees their disk space only at the next flush.  Until then,
+     * writes might have to wait for that space.  So a node flushes such deletions at once if its
+     * history (the changes since the last compaction) is at least a quarter as large as its free
+     * space. */
     HISTORY_DIVISOR = 4,
 };
 

@@ -2,9 +2,9 @@
  * space_budget.h, and their callers carry out the decisions (docs/internals/SPACE.md, third stage).
  *
  * Terms used in this file:
- *   charge         the most that one write can add to the state's file
- *   charge limit   the members guarantee disk space for writes until the running total of
- *                  all charges reaches this limit
+ *   charge         the most bytes that one write can add to the state's file
+ *   charge limit   a cap on the sum of the charges of all writes so far; the members
+ *                  guarantee disk space for the writes up to this cap
  *   step           64 pages, the smallest amount of space that is worth acting on */
 #ifndef NODE_SPACE_SPACE_DECIDE_H
 #define NODE_SPACE_SPACE_DECIDE_H
@@ -22,8 +22,8 @@
 struct leader_facts {
     struct space_quorum quorum;
     struct space_report own; /* The leader's report of its own space. */
-    /* The disk space that all writes have used, and the limits on that space, as of the last
-     * applied log entry. */
+    /* The running total of the disk space that writes may have used, the limit on that total, and
+     * the quota.  All are as of the last applied log entry. */
     struct state_account logged;
     /* The leader's --quota option.  The quota that the log has recorded (logged.quota) may still
      * differ from it. */
@@ -57,9 +57,10 @@ enum write_verdict {
     /* A majority of the voters has allocated disk space for the write, so the leader proposes
      * it. */
     WRITE_ADMIT,
-    /* The write waits, but only for space to be preallocated: a majority has enough free disk
-     * space, or has not reported its space yet.  Once the members have preallocated the space, the
-     * leader appends a log entry that raises the limit on how many bytes may be written. */
+    /* The write waits while the members allocate disk space for it.  The leader then appends a log
+     * entry that raises the charge limit, the cap on the bytes that writes may add to the state.
+     * This verdict applies if a majority has enough free space, or if too few voters have reported
+     * their space yet. */
     WRITE_WAIT_FOR_LIMIT,
     /* Only the leader lacks space, so it transfers the leadership while the write waits. */
     WRITE_HAND_OVER,
@@ -96,8 +97,8 @@ bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter);
 /* What the leader remembers about a lack of disk space.  A zeroed struct means that there is enough
  * space. */
 struct compaction_need {
-    /* The free disk space that compacting the history should achieve on a majority of the voters.
-     * It is reset to 0 once a majority has that much. */
+    /* The goal of an early compaction: a majority of the voters should have this many bytes free.
+     * Reset to 0 once the goal is reached. */
     uint64_t free_bytes;
     /* The state machine's revision when the leader last refused a write for lack of space. */
     uint64_t refused_revision;
@@ -107,9 +108,10 @@ struct compaction_need {
     uint64_t peak_data_bytes;
 };
 
-/* Recomputes how much disk space an early compaction of the history should free.  `need` is the
- * previous result, and `leader` has the current free space and data size.  `compacted` is the
- * revision up to which the history is already compacted. */
+/* When disk space runs short, the leader compacts the history ahead of schedule.  This function
+ * updates how much free space that compaction should achieve.  `need` is the previous result, and
+ * `leader` has the current free space and data size.  `compacted` is the revision up to which the
+ * history is already compacted. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted);
 
@@ -136,7 +138,8 @@ struct flush_facts {
     bool is_buffer_full;
 };
 
-/* Returns true if the write buffer should be flushed now because of disk space. */
+/* Returns true if the write buffer should be flushed now, either because the flush would make disk
+ * space available, or because a larger buffer might no longer fit into the state's file. */
 bool space_decide_flush(const struct flush_facts *facts);
 
 /* Compares two reports of this member's disk space, `before` and `now`.  Returns true if the other

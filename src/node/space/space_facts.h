@@ -31,8 +31,8 @@ struct log_facts {
 struct state_facts {
     struct store_space file;
     uint64_t used_bytes; /* The size of the pages in use after the last finished flush. */
-    /* The state machine's running totals of the worst-case disk space of all writes, as of the last
-     * finished flush. */
+    /* The state machine's totals of charges as of the last finished flush.  A charge is the most
+     * bytes that a write can add to the state's file. */
     struct charges flushed;
     /* An upper bound on how much the file will grow for the writes applied since the last flush. */
     uint64_t unflushed_charge;
@@ -44,7 +44,7 @@ struct state_facts {
 
 /* The write buffer, which holds the changes that are applied but not yet in the state's file. */
 struct buffer_facts {
-    struct buffer_usage open;   /* The part that still takes changes. */
+    struct buffer_usage open;   /* The part to which new changes are added. */
     struct buffer_usage sealed; /* The part that is being flushed right now. */
     /* How many more bytes writes may add to the state, before the state machine refuses them. */
     uint64_t chargeable_bytes;

@@ -26,9 +26,9 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
  * writes would count twice: as pages in the store, and as unflushed writes.  So keep using the size
  * from before the flush, `used_before`.
  *
- * The exception is a flush that has freed pages on a copy-on-write file system.  There the store
- * derives its allocated size from the pages in use, so the allocated size has already shrunk.
- * Return the new, smaller size in that case, so that the two figures agree. */
+ * On a copy-on-write file system, return the new size if it is smaller.  There `allocated_bytes`
+ * shrinks together with `used_bytes`.  Subtracting the old `used_bytes` from the new
+ * `allocated_bytes` would show too little free space. */
 static uint64_t used_bytes_during_flush(const struct state_stats *now, uint64_t used_before)
 {
     return now->space.copies_on_write ? min_u64(used_before, now->used_bytes) : used_before;

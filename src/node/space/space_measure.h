@@ -15,8 +15,11 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
                                    struct store_demand demand);
 
 /* Refreshes `stats` from the state store, and returns the inputs for computing the state's disk
- * space budget.  On entry, `stats` must hold the previous measurement.  While a flush is in
- * progress, the previous `used_bytes` is kept, so that the flushed writes are not counted twice. */
+ * space budget.
+ *
+ * On entry, `stats` must hold the previous measurement, because its `used_bytes` is reused while a
+ * flush is in progress.  A fresh value could already include the writes of that flush, which still
+ * count as unflushed too. */
 struct state_facts space_measure_state(const struct node *node, struct state_stats *stats,
                                        struct store_demand demand);
 

@@ -6,9 +6,9 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/limits.h>
 
-/* Returns the `count`-th largest of the `n` values, or 0 if there are fewer than `count` values.
- * `count` is the number of followers that the leader needs for a majority.  If it is 0, the result
- * is UINT64_MAX. */
+/* Returns the largest amount that at least `count` of the `n` values reach.  For example, two of
+ * the values 10, 20 and 30 reach 20.  Returns 0 if there are fewer than `count` values, and
+ * UINT64_MAX (no limit) if `count` is 0. */
 static uint64_t reached_by(uint32_t count, const uint64_t *values, uint32_t n)
 {
     if (count == 0)

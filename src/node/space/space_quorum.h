@@ -13,10 +13,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The disk space that a majority of the voters has.  For each field of struct space_report, the two
- * results hold the highest value that all voters of some majority reach.  Different fields may come
- * from different majorities.  A voter that has not reported counts as having no space.
- * `wanted_bytes` is not computed, and is always 0. */
+/* The disk space that a majority of the voters has.  For example, if the leader has 10 bytes free
+ * and its two followers have 20 and 30, then `with_leader` has 10 and `without_leader` has 20.
+ *
+ * Each field of struct space_report is computed separately, except `wanted_bytes`, which is always
+ * 0.  A voter that has not reported counts as having no space. */
 struct space_quorum {
     bool is_known; /* True if a majority of the voters, counting the leader, has reported. */
     struct space_report with_leader; /* The space that a majority including the leader has. */
@@ -25,9 +26,11 @@ struct space_quorum {
     struct space_report without_leader;
 };
 
-/* Computes how much space a majority of the voters has.  `followers` holds the reports of
- * `n_followers` voters other than the leader, at most MEMBERS_MAX.  `voters` is the total number of
- * voters, whether they have reported or not. */
+/* Computes the most space that every voter of some majority has.  For example, three voters with
+ * 50, 20 and 0 MiB have 20 MiB.
+ *
+ * `followers` holds the reports of `n_followers` voters other than the leader, at most MEMBERS_MAX.
+ * `voters` is the total number of voters, whether they have reported or not. */
 struct space_quorum space_quorum_of(const struct space_report *leader,
                                     const struct space_report *followers, uint32_t n_followers,
                                     uint32_t voters);

@@ -26,8 +26,8 @@ struct space_sample {
     uint64_t reserve_bytes;
     /* How many more bytes the log may use to keep old entries for followers. */
     uint64_t log_free_bytes;
-    /* The smallest amount of disk space that this node's decisions take into account: 64 pages, in
-     * bytes.  A node with less free space than this counts as full. */
+    /* The size of 64 pages, in bytes.  Decisions about disk space use this amount as their margin.
+     * For example, a node with less free space than this counts as full. */
     uint64_t step_bytes;
     /* True if the log is short of space.  It should then drop every entry whose changes are already
      * flushed to the state's file. */

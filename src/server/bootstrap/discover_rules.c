@@ -266,9 +266,9 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct whois_reply *reply = &round->replies[i];
-        /* This node may have announced that it is ready to form a cluster with certain nodes, now
-         * (`ready`) or earlier (`left`).  An address that did not answer could belong to one of
-         * those nodes, so keep asking it. */
+        /* Keep querying the nodes in `ready` and `left`, even if DNS stops listing them.  This node
+         * has offered to form a cluster with those nodes, and they may act on the offer.  An
+         * address that did not answer could belong to one of them, so keep that address too. */
         bool silent = reply->kind == WHOIS_NONE && discovery->ready.n + discovery->left.n > 0;
         if (silent || has(&discovery->ready, reply->raft_addr) ||
             has(&discovery->left, reply->raft_addr))
@@ -291,9 +291,10 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
         if (want.n == 0 && ready->n == 0)
             snprintf(why, WHY_MAX, "%s", reason);
         if (want.n == 0)
-            /* This round of discovery found no complete set of initial members.  If this node has
-             * already announced a set (`ready`), keep announcing it.  The node withdraws that set
-             * only when it finds another complete set, or an existing cluster. */
+            /* This round found no complete set of nodes with which to form a cluster.  Leave
+             * `ready`, the set that this node has offered to the others, unchanged.  The node
+             * withdraws that offer only when it finds a different complete set, or an existing
+             * cluster. */
             return DISCOVERY_WAIT;
     }
     if (ready->n > 0 && !joins && same(ready, &want))

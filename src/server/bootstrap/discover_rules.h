@@ -31,9 +31,9 @@ struct whois_reply {
     /* Only for WHOIS_WAITING: the value of the answering node's --expect flag, or 0 if the flag was
      * not given. */
     uint32_t expect;
-    /* The raft addresses of a cluster's initial members.  With WHOIS_MEMBER, these are the members
-     * with which the answering node's cluster began.  With WHOIS_WAITING, they are the members with
-     * which the answering node is ready to form a new cluster, if there are any. */
+    /* The raft addresses of a cluster's initial members.  For WHOIS_MEMBER, the answering node's
+     * cluster began with these members.  For WHOIS_WAITING, the answering node offers to form a new
+     * cluster with these members, and an empty list means that it makes no offer. */
     struct address_list set;
     /* Only for WHOIS_MEMBER: true if the asking node is one of the cluster's initial members, and
      * the cluster is still waiting for that node to start for the first time. */
@@ -68,9 +68,10 @@ struct discovery {
     /* The addresses that DNS returned in the previous round, if `has_previous` is set. */
     struct contacts before;
     bool has_previous;
-    /* This node is ready, or was earlier ready, to form a cluster with the nodes in `ready` and
-     * `left`.  These are the addresses at which those nodes last answered.  They are queried in
-     * each round, even if DNS no longer returns them. */
+    /* The addresses to query in the next round even if DNS no longer returns them, so that this
+     * node stays in touch with the nodes in `ready` and `left`.  The list has the addresses at
+     * which those nodes answered.  It also has the addresses that did not answer, which may belong
+     * to those nodes. */
     struct contacts known;
 };
 

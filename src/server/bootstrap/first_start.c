@@ -127,13 +127,13 @@ static void use_stored_members(struct process *process)
     }
 }
 
-/* Empties the data directory if its node has never voted or stored an entry, and one of these
- * applies:
- *   - The flags now ask for a different cluster.  This lets an operator correct a mistyped
- *     --peers, or switch to --join.
- *   - The directory or the flags are those of a witness (a voter without data).  A witness
- *     copies its cluster id from its peers.  The stored id may be outdated, because the peers
- *     get a new one if they are restored from a backup.
+/* Empties the data directory if its node has never voted or stored an entry, and the stored
+ * identity may be wrong.  The identity may be wrong in two cases:
+ *   - The flags now ask for a different cluster.  For example, the operator has corrected a
+ *     mistyped --peers, or has switched to --join.
+ *   - The node is a witness (a voter without data), according to the directory or the flags.
+ *     A witness copies the cluster id from its peers, and the peers may have got a new id
+ *     since, by being restored from a backup.
  *
  * Sets *cleared if the directory was emptied.  On failure, returns false with a message in
  * `why`. */

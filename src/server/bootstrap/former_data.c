@@ -47,7 +47,9 @@ enum evidence {
     /* The node's own directory contains a state or a log under an unexpected name, such as
      * state.old. */
     EVIDENCE_LEFTOVER,
-    EVIDENCE_FORMER_SELF, /* A stopped node's directory has this node's name or raft address. */
+    /* The directory belongs to a stopped node that had the same name or raft address as this
+     * node. */
+    EVIDENCE_FORMER_SELF,
     EVIDENCE_DATA_DIR_IS_NODE,
     EVIDENCE_UNFINISHED_JOIN,
     EVIDENCE_UNFINISHED_RESTORE,
@@ -72,9 +74,9 @@ struct search {
     const struct options *options;
     const struct node_config *config;
     char own_path[DATA_PATH_MAX];
-    /* `trace` is the strongest evidence found so far that this node was meant to start with
-     * existing data.  `path` is the directory with that evidence, and `node` describes the node
-     * that owns the directory. */
+    /* The node's data directory is missing, but the node may have had data before.  `trace` is the
+     * strongest evidence of that so far.  `path` is the directory in which the evidence was found,
+     * and `node` describes the owner of that directory. */
     enum evidence trace;
     char path[PATH_MAX];
     struct stored_node node;
@@ -147,9 +149,9 @@ static enum evidence judge_node(const struct stored_node *node, const struct nod
     if (strcmp(node->name, config->identity.name) == 0 ||
         strcmp(node->raft_addr, config->identity.raft_addr) == 0)
         return EVIDENCE_FORMER_SELF;
-    /* If the data directory that was found belongs to one of our --peers, it is no cause for
-     * concern.  That peer has data, so it will refuse to form a new, empty cluster with this
-     * node. */
+    /* The danger is that this node forms a new, empty cluster while the real data lies unused
+     * nearby.  That cannot happen if the directory belongs to one of our --peers: a peer that has
+     * data refuses to form a new cluster with this node. */
     return is_first_member(config, node->raft_addr) ? EVIDENCE_NONE : EVIDENCE_UNKNOWN_NODE;
 }
 
@@ -196,12 +198,12 @@ static void examine_entries(struct search *search, const char *folder, examine_f
     free(entries);
 }
 
-/* Returns true if the search for lost or leftover data may skip `name`, an entry in the node's own
- * directory.
+/* Returns true if `name` is a folder that the storage code itself creates in the node's directory,
+ * and deals with when it opens the directory.  Such a folder may hold an LMDB file, but must not be
+ * reported as leftover data.
  *
- * "log" and "state" are checked later, when the directory is opened.  "creating" and "state.empty"
- * are left behind if the creation of an empty node or state is interrupted.  An unfinished restore
- * or join may also leave these two entries, but the search detects that case by a marker file. */
+ * "creating" is used while the node's files are first created.  "state.empty" stands in for a
+ * damaged state. */
 static bool is_handled_by_storage(const char *name)
 {
     return strcmp(name, "log") == 0 || strcmp(name, "state") == 0 ||

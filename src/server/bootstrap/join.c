@@ -245,8 +245,8 @@ static enum joining ask_members(struct process *process, struct question *questi
         struct refusal refusal;
         if (strcmp(join->at[i], process->options.raft_addr) == 0)
             continue;
-        /* The key file may hold several of the secret keys that the nodes share.  Use the next key
-         * on each pass over the addresses to join. */
+        /* --cluster-key-file may hold two keys, and the members may accept only one of them.  So
+         * switch to the next key after each pass over the --join addresses. */
         unsigned key = tries / join->n;
         tries++;
         question_ask(question, key, join->at[i], &response);
@@ -310,11 +310,12 @@ static bool awaits_same_members(const cJSON *whois, const struct identity *ident
     return tree_is_true(whois, "bootstrapping") && strcmp(members, identity->members) == 0;
 }
 
-/* Asks the peers of a new witness for the cluster id, and waits until one answers.
+/* Asks the peers of a new witness in turn, until one of them reports a cluster id.
  *
- * The witness adopts the peer's cluster id only if that peer is bootstrapping a cluster with the
- * same members.  Otherwise the witness keeps the cluster id that it has computed from its own
- * flags.  If that id is wrong, the peers later refuse the witness as a node of another cluster. */
+ * If that peer is bootstrapping a cluster with the same members as the witness expects, the witness
+ * adopts the peer's id.  Otherwise the witness keeps the id that it has computed from its own
+ * flags.  If the computed id is wrong, the peers later refuse the witness as a node of another
+ * cluster. */
 void server_ask_cluster_id(struct process *process)
 {
     const struct address_list *peers = &process->options.peers;

@@ -13,9 +13,11 @@ struct process;
  * good, returns false with a message in `why` (WHY_MAX bytes). */
 bool server_join(struct process *process, char *why);
 
-/* Waits until one of the nodes in --peers answers, and adopts that node's cluster id.  Only a new
- * witness (a voter without data) needs this.  A witness cannot compute the id itself, because the
- * id of a restored cluster depends on the backup. */
+/* Gets the cluster id for a witness (a voter without data) that is an initial member of a new
+ * cluster.  The other members may have been restored from a backup.  Their cluster id then depends
+ * on that backup, which the witness does not have.  So this function waits until a node in --peers
+ * answers.  It adopts that node's cluster id if the node is founding a cluster with the same
+ * members. */
 void server_ask_cluster_id(struct process *process);
 
 /* Returns true if the node with this identity has joined an existing cluster, and false if it

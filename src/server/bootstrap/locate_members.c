@@ -11,10 +11,10 @@
  *
  * The answers serve three more purposes:
  *
- *   - If this node has no leader, it learns of members that were added while it was away.  One
- *     of them may be the leader, and be unable to connect to this node.
- *   - A new node may be unable to connect to any member.  It then puts its request to join into
- *     its answer, and this node relays that request (question.h).
+ *   - A node without a leader learns of members that were added while it was away.  That
+ *     matters if such a member is now the leader and cannot connect to this node.
+ *   - A firewall may keep a new node from connecting to any member.  The new node then answers
+ *     GET /raft/whois with its request to join, and this node relays the request (question.h).
  *   - An answer may show that another cluster has formed at a voter's address
  *     (survivor_notice.h). */
 #include "locate_members.h"
@@ -61,9 +61,11 @@ enum {
 struct locator {
     struct process *process;
     struct event *timer;
-    /* `round` counts the rounds in which this node has asked other nodes who they are (GET
-     * /raft/whois).  `log_from_round` limits how often the node warns that a member at a new
-     * address has an unsuitable certificate: the warning is not repeated before that round. */
+    /* `round` counts how many times this node has polled the other nodes with GET /raft/whois.
+     *
+     * The node warns if a member has moved and its certificate does not name both the old and the
+     * new host.  To avoid flooding the log, the next such warning waits until `round` reaches
+     * `log_from_round`. */
     unsigned round, log_from_round;
     /* The node's state when the timer last fired.  `bootstrapping` is true if the node was waiting
      * for the initial members of a new cluster.  `seeks_leader` is true if it had no leader and was
@@ -78,9 +80,10 @@ struct locator {
         /* Peer TLS may be configured with several pre-shared keys ("cluster keys").  This is the
          * index of the key to try, modulo the number of keys. */
         unsigned key;
-        /* The node at `contact` may have asked this node to relay its request to join the cluster
-         * (question.h).  This number then identifies that request, and must be sent back to
-         * `contact` with the answer. */
+        /* A node at `contact` that wants to join may be unable to connect to any member.  This node
+         * then fetches the join request from `contact`, and posts the cluster's answer back
+         * (question.h).  `ticket` is a random number that comes with the join request.  The answer
+         * must repeat it, so that nobody else can forge an answer. */
         uint64_t ticket;
     } requests[REQUESTS_MAX];
 };
@@ -154,9 +157,9 @@ static void on_answer_sent(void *arg, const struct http_client_response *respons
     request->client = NULL;
 }
 
-/* If a new node cannot connect to any member, this node fetches the new node's request, and sends
- * it to this node's own raft port (question.h).  This callback receives the response from that
- * port, and delivers it to the new node. */
+/* A firewall may keep a new node from connecting to the members.  This member then connects to the
+ * new node instead, fetches its request, and submits that request to our own raft port
+ * (question.h).  This callback gets our port's response, and posts it to the new node. */
 static void on_answered(void *arg, const struct http_client_response *response)
 {
     struct locate_request *request = arg;
@@ -195,11 +198,13 @@ static void send_question(struct locate_request *slot, const char *address, stru
     slot->client = http_client_start(process->loop.base, &request, done, slot);
 }
 
-/* A new node that cannot connect to any member has passed us its request over `connection`, which
- * we opened.  Forwards the request to our own raft port.
+/* Relays the request of a new node that cannot connect to any member, for example because of a
+ * firewall.  This node has connected to the new node instead, and has fetched the request over
+ * `connection` (question.h).  The handler for such requests is on this node's own raft port, so
+ * send the request there.
  *
- * The handler on that port cannot see the new node's certificate.  So this function first checks
- * that the certificate matches the new node's raft address. */
+ * That handler will not see the new node's certificate.  So first check here that the certificate
+ * matches the new node's raft address. */
 static void relay_question(struct locate_request *request, struct bufferevent *connection,
                            const char *join)
 {
@@ -250,9 +255,9 @@ static void on_reply(void *arg, const struct http_client_response *response)
     if (join != NULL && answer_id(json, "ticket", &request->ticket)) {
         relay_question(request, response->connection, join);
     } else if (notify_if_rival(request, response->connection, json)) {
-        /* The answer comes from another cluster that has taken over the address of one of our
-         * voters, so ignore the rest of it.  That cluster may have the same id as ours, but its
-         * members and addresses are not ours. */
+        /* Another cluster has taken over the address of one of our voters.  Do not learn any
+         * members or addresses from its answer.  Comparing the cluster ids would not be enough,
+         * because that cluster may have the same id as ours. */
     } else if (!locator->bootstrapping && answer_id(json, "cluster_id", &cluster) &&
                answer_id(json, "id", &id) &&
                cluster == node_identity(locator->process->node)->cluster && raft_addr != NULL) {

@@ -66,9 +66,9 @@ void question_fini(struct question *question);
  * try. */
 void question_ask(struct question *question, unsigned key, const char *address,
                   struct http_client_response *out);
-/* Waits `ms` milliseconds between two attempts to send this node's request (`question`) to a
- * member.  During the wait, a member may connect to this node and fetch the request itself.  If
- * that member delivers an answer, the wait ends early. */
+/* Waits `ms` milliseconds between two calls of question_ask.  If this node could not connect to a
+ * member, a member may connect to this node instead, fetch the question and deliver the answer.
+ * The wait then ends early. */
 void question_pause(struct question *question, uint32_t ms);
 
 /* Builds an HTTP request for the raft port at `address`.  If `join` is empty, the request is GET

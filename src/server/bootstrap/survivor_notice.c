@@ -32,9 +32,11 @@ static bool read_occupant(const cJSON *whois, const char *contact, struct occupa
 }
 
 /* Stores the absolute path of this node's data directory in `survivor->data_dir`, or "" if there is
- * no directory or the path is too long.  The path must be absolute, because `holdfast doctor`
- * prints it in commands that may be run from any working directory.  The last component is not
- * resolved even if it is a symbolic link, because the tools use its name as the node's --id. */
+ * no directory or the path is too long.
+ *
+ * `holdfast doctor` turns the path DIR/NAME into a command with --data-dir DIR --id NAME.  DIR is
+ * made absolute, so that the command works in any working directory.  NAME must remain the node's
+ * name, so it is not resolved even if it is a symbolic link. */
 static void find_data_dir(const struct options *options, struct survivor *survivor)
 {
     char *parent = options->storage == STORAGE_LMDB ? realpath(options->data_dir, NULL) : NULL;

@@ -14,8 +14,8 @@
  * expire.
  *
  * The clock changes with nearly every entry, so its row is written only once per flush to disk.
- * The checksum of the whole state still follows every change of the clock.  That is necessary
- * because nodes compare these checksums at any log index, not only after a flush. */
+ * But nodes may compare the checksums of their states at any log index, even between flushes.  So
+ * each change of the clock updates the state's checksum at once, as if the row had been written. */
 #include "auth_store.h"
 
 #include "../mvcc/tables.h"
@@ -52,7 +52,8 @@ struct token {
     struct auth_token token;
     /* True once rights_of has computed `rights`, which it does on first use. */
     bool has_rights;
-    /* The combined permissions of the token's roles.  It points into those roles. */
+    /* The combined permissions of the token's roles.  `rights` points into the memory of those
+     * roles. */
     struct auth_rights rights;
 };
 
@@ -575,7 +576,8 @@ void auth_store_apply(struct statemachine *sm, const struct record *entry,
     case COMMAND_EDIT_AUTH:
         result->err = apply_edit(sm, command->subject, result->results);
         break;
-    /* A COMMAND_TIME only carries a time stamp, which auth_store_applied takes from the entry. */
+    /* The remaining command is COMMAND_TIME, which needs no work here.  It only advances the clock
+     * by which tokens expire, and auth_store_applied does that for every entry. */
     default:
         return;
     }

@@ -221,8 +221,9 @@ static uint64_t granted_clock_ms(const struct statemachine *sm)
     return sm->entry_clock_ms - sm->entry_election_ms;
 }
 
-/* Creates the lease that the current log entry grants.  Returns ERR_TOO_LARGE if the cluster has
- * reached LEASES_MAX leases, and the lease's owner already holds its fair share of them. */
+/* Creates the lease that the current log entry grants.  Once the cluster has LEASES_MAX leases,
+ * only an owner with comparatively few leases may create more (budget.h).  Returns ERR_TOO_LARGE if
+ * the lease is refused for that reason. */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
     struct lease lease = { .info = *info,
@@ -339,9 +340,9 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     unsigned char lower[LEASE_ID_SIZE + KEY_SIZE_MAX + 1], upper[LEASE_ID_SIZE];
     struct walk_range range = { .lower = row_key(id, *key, lower), .keys_only = true };
     struct walk walk;
-    /* The caller appends a byte to a key to mean "just after this key".  If the key already had the
-     * maximum size, the result is too long to search for.  In that case, drop the extra byte and
-     * start after the key instead. */
+    /* `*key` may be a key of the maximum size plus one byte, which the caller has appended to get
+     * past that key.  That is too long for `range.lower`.  Passing the key without the extra byte
+     * as `range.after` selects the same rows. */
     if (key->size > KEY_SIZE_MAX) {
         range.after = slice_of(lower, LEASE_ID_SIZE + KEY_SIZE_MAX);
         range.lower = slice_of(lower, LEASE_ID_SIZE);
@@ -366,9 +367,9 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     return err;
 }
 
-/* The loop does not check every key of the lease.  When it finds a key that the token may access,
- * it skips the whole permitted range around that key, and continues with the lease's next key after
- * the range.  So the cost depends on the number of the token's permissions, and not on the number
+/* A lease may have very many keys, so this function avoids visiting them all.  For example, if it
+ * finds the key "app/1", and the token may access all of "app/", it jumps to the lease's first key
+ * beyond "app/".  The cost thus depends on the number of the token's permissions, not on the number
  * of keys. */
 enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
                           enum auth_access access, uint64_t *work, int64_t *read_left)
@@ -407,8 +408,9 @@ enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_
         return stored->lease.info.single
                    ? ERR_NO_LEASE
                    : leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read_left);
-    /* A put with a time to live carries a new random lease id.  The id can exist already only if
-     * the same command is in the log twice. */
+    /* A put with a time to live creates a lease for its key, and carries a random id for that
+     * lease.  If the lease exists already, the same command is in the log twice, so refuse the
+     * repeat. */
     if (stored != NULL || find_own(sm, op->lease, &own))
         return ERR_BAD_REQUEST;
     own_leases_create(&sm->leases->own, op->lease, op->ttl_ms, sm->entry_clock_ms);
@@ -756,9 +758,10 @@ static struct stored_lease *first_renewed(const struct statemachine *sm, uint64_
     return RB_NFIND(leases_by_renewal, &sm->leases->by_renewal, &probe);
 }
 
-/* Returns a lease for which a leader before `term` may have answered keepalives, but no leader
- * since.  Returns NULL if there is none.  Leases marked LEASE_TIMED are skipped, because the
- * cluster is already measuring how long they have gone without a keepalive. */
+/* Returns a lease whose last keepalive was in a term before `term`, or NULL if there is none.  For
+ * this purpose `lease.renewal` holds the term of the last leader that may have answered a
+ * keepalive.  The search skips leases whose `renewal` is LEASE_TIMED (0), because the cluster is
+ * already measuring how long they have gone without a keepalive. */
 static struct stored_lease *first_untimed(const struct statemachine *sm, raft_term term)
 {
     struct stored_lease *stored = first_renewed(sm, LEASE_TIMED + 1);

@@ -94,9 +94,9 @@ lease_undo_fn leases_undo_past_move;
  * If `to` does not exist yet, creates a placeholder lease, which is removed with its last key.
  * Does not check LEASES_MAX. */
 void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to);
-/* Creates a lease that is imported from etcd.  If the import has already made a placeholder for the
- * lease, turns that placeholder into an ordinary lease.  The lease gets its full time to live.
- * Does not check LEASES_MAX. */
+/* Creates a lease that is imported from etcd, with its full time to live.  The id may already exist
+ * as a placeholder, a provisional lease that is removed with its last key.  The new lease then
+ * replaces the placeholder.  Does not check LEASES_MAX. */
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info);
 /* Turns every lease into a placeholder, which is a lease that is removed with its last key.  An
  * import calls this before it copies etcd's current leases. */

@@ -19,9 +19,10 @@
  * The obsolete rows lie all over the table.  They are queued and then removed in the order of their
  * positions, so that each LMDB page is rewritten only once.
  *
- * This order also makes a sweep safe against crashes.  An old version is found through a link in
- * the next version of its key, and is always removed before that next version.  So an interrupted
- * sweep can simply start over. */
+ * This order also makes a sweep safe against crashes.  In the example, the sweep learns that (2,0)
+ * is obsolete only from a link in (4,0).  If (4,0) were removed first and the node then crashed,
+ * (2,0) would stay forever.  Since the older row always goes first, an interrupted sweep can simply
+ * start over. */
 #include "compaction.h"
 #include "tables.h"
 #include "times.h"
@@ -247,17 +248,17 @@ void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
 {
     ASSERT(added.revision == mvcc->horizon && mvcc->horizon > 0);
-    /* If a sweep (the removal of compacted versions) is still running, it will reach `added`
-     * anyway. */
+    /* A sweep that is still running has not passed `added`, which is the last change in its range.
+     * A finished sweep must be resumed: lowering `swept` marks the sweep as running again. */
     if (mvcc->swept < mvcc->horizon)
         return;
     mvcc->swept--;
     mvcc->sweep_at = added;
 }
 
-/* Removes a deleted key from TABLE_DELETED, which maps each deleted key to the place of its delete
- * in the history.  `position` is that place.  If the key was created again after this delete, the
- * table is left alone, because any row for the key then belongs to a later delete. */
+/* Removes a key's row from TABLE_DELETED.  That table maps each deleted key to the position of its
+ * latest delete in the history.  `position` names the delete to forget.  If the key has been
+ * created and deleted again since, the row holds a later position, and is kept. */
 static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_t *work)
 {
     struct change_row tombstone;
@@ -268,10 +269,9 @@ static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_
     work_spend(work, WORK_LOOKUP + key_extra_work(tombstone.key) +
                          tombstone.key.size / WORK_BUFFER_BYTES);
     err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
-    /* If this delete was not the first change of its revision, it was probably part of a range
-     * delete.  The neighbouring keys will then soon be removed from TABLE_DELETED too, and they
-     * share LMDB pages.  Tell the write buffer, so that it lowers its estimate of the pages that
-     * the next flush rewrites. */
+    /* The write buffer estimates how many LMDB pages the next flush rewrites, and adjacent keys
+     * need fewer pages.  A delete with `sub` > 0 was probably part of a range delete, so the keys
+     * next to this one will soon be removed from TABLE_DELETED too. */
     mvcc->tables.open.writes_adjacent_keys = tombstone.at.sub > 0;
     if (err == OK && slice_equal(row, position))
         buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
@@ -285,9 +285,9 @@ static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
     struct obsolete_change change = sweep_queue_pop(&mvcc->obsolete);
     struct slice position =
         position_encode((struct kv_position){ change.revision, change.sub }, buf);
-    /* Deleting a row frees its pages, and the next flush has to read each freed page.  If the state
-     * does not fit into memory, those reads go to the disk.  In that case, subtract a cost for each
-     * page from the time budget `work`. */
+    /* Deleting a row frees its pages, and the next flush has to read each freed page.  Those reads
+     * are slow only if the state does not fit into memory, so only then does each page count
+     * against the time budget `work`. */
     uint64_t pages = mvcc->tables.store->exceeds_memory ? (uint64_t)change.size / PAGE_BYTES : 0;
     mvcc_spend(mvcc, work, WORK_SWEEP * (1 + pages));
     enum err err = change.is_tombstone ? forget_deleted(mvcc, position, work) : OK;
@@ -306,10 +306,10 @@ static void queue(struct mvcc *mvcc, struct kv_position at, size_t size, bool is
                                                                 size & INT32_MAX, is_tombstone });
 }
 
-/* Cleans up after one compacted change, the one that the iterator `walk` points to.  Queues the
- * version that this change replaced for deletion.  If the change is a delete, also queues the
- * change itself.  Nothing from the revision mvcc->horizon is queued, because a watch may still
- * start at that revision.
+/* Queues for deletion the rows that one compacted change has made obsolete.  `walk` points to the
+ * change.  The obsolete rows are the key's previous version and, if the change is a delete, the
+ * change itself.  A row is queued only if it is older than the compaction revision,
+ * `mvcc->horizon`, because a watch may still start at that revision.
  *
  * The change's row in TABLE_VERSIONS is not queued, but deleted at once. */
 static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)

@@ -1,8 +1,8 @@
-/* compaction.h - compacts the history up to a revision, and deletes the old key versions that can
- * then no longer be read.
+/* compaction.h - discards the history before a given revision, in two steps.
  *
- * The deletion is called the *sweep*.  It keeps only the versions that are needed for reads at
- * revision mvcc->horizon or later. */
+ * First, mvcc_compact makes new reads of older revisions fail, but deletes nothing.  Later, a
+ * *sweep* deletes the old key versions.  Each sweep has a revision, `mvcc->horizon`, and keeps only
+ * the versions that are needed to read that revision or a later one. */
 #ifndef STATEMACHINE_MVCC_COMPACTION_H
 #define STATEMACHINE_MVCC_COMPACTION_H
 
@@ -31,17 +31,17 @@ MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out
  * later revision.  `revision` is capped at the compaction revision.  The previous sweep must have
  * finished. */
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
-/* Makes the sweep (the removal of compacted versions) visit the change at `added`, even if the
- * sweep has already finished.  `added` must be at the end of revision `mvcc->horizon`, the last
- * revision that the sweep covers.
+/* Makes the sweep (the removal of compacted versions) visit a change that was just inserted at
+ * `added`, and resumes the sweep if it had finished.  `added` must be the last change of revision
+ * `mvcc->horizon`, the last revision that the sweep covers.
  *
- * An import from etcd calls this after it has recorded a delete at `added`.  Without the call, the
- * deleted version would stay on disk until the next compaction, which may never come in a full
- * store. */
+ * An import from etcd calls this after it has inserted a delete there.  Otherwise the deleted value
+ * would take up disk space until the next compaction.  If the store is full, there may never be
+ * another compaction. */
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
-/* Deletes the old key versions that a compaction has made unreadable, until the time budget `*work`
- * is spent.  When none is left, records that by setting `mvcc->swept` to the compaction's revision,
- * `mvcc->horizon`. */
+/* Deletes the old key versions that a compaction has made unreadable.  Stops early if the time
+ * budget `*work` runs out.  Once all those versions are deleted, sets `mvcc->swept` to the
+ * compaction's revision, `mvcc->horizon`. */
 MUST_CHECK enum err mvcc_sweep(struct mvcc *mvcc, uint64_t *work);
 
 #endif

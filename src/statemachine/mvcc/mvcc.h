@@ -55,14 +55,15 @@ struct mvcc {
      *
      * Those above `revision` already include the changes of a revision that is partly applied. */
 
-    /* The number of changes made so far in the next revision, which is only partly applied. */
+    /* While a revision is partly applied, the number of its changes that have been made so far. */
     uint32_t unfinished_changes;
     /* `keys` is the number of keys that exist.  `data_bytes` is how many bytes those keys and their
      * values count toward the quota (see key_data_bytes). */
     uint64_t keys, data_bytes;
     /* `charged` is an upper bound on the bytes that all changes so far have added to the state's
-     * file.  It also includes, in advance, the bytes that deleting each existing key will add.
-     * `prepaid` is that advance part. */
+     * file.  Even a delete adds bytes, because it is recorded in the history.  Those bytes are
+     * charged in advance, when the key is created.  `prepaid` is the part of `charged` that is for
+     * deleting the keys that still exist. */
     uint64_t charged, prepaid;
     /* The total size in bytes of all changes ever made.  Each change counts its key, its value and
      * KEY_OVERHEAD (change_row_weight). */
@@ -81,8 +82,8 @@ struct mvcc {
 
     /* ---- fields that are local to this node, so no command's result may depend on them */
 
-    /* No key has been deleted after this point in the history (a revision, and the number of a
-     * change within that revision).  So a read of a later point need not look in TABLE_DELETED. */
+    /* No key has been deleted after this position in the history.  A read at a later position need
+     * not search TABLE_DELETED, because every key that existed at that position still exists. */
     struct kv_position last_delete;
     /* The bounds of a range whose keys are still being deleted, but which reads already treat as
      * empty (mvcc_publish_range_delete).  Both are NULL if there is no such range. */
@@ -100,20 +101,20 @@ struct mvcc {
     struct kv_position sweep_at;
     /* The changes that compaction has made obsolete, and that are queued for deletion. */
     struct sweep_queue obsolete;
-    /* Compacted changes are deleted by a background pass, the sweep.  This is the size of the
-     * changes that were compacted after the latest sweep began, and that a later sweep must
-     * delete. */
+    /* The size of the compacted changes that wait for the next sweep, the background pass that
+     * deletes them.  Each compaction adds to this number, and the start of a sweep resets it to
+     * 0. */
     uint64_t unswept_bytes;
     /* How much time reads have spent skipping deleted keys in the write buffer since the last
      * flush, in units of about 50 ns.  A high value triggers a flush, which removes those keys from
      * the buffer. */
     uint64_t wasted_work;
-    /* The estimated processor time of all row reads so far, in units of about 50 ns.  mvcc_spend
-     * always adds the full cost here, even if the caller's time budget has run out. */
+    /* A running total of the estimated processor time of all row reads, in units of about 50 ns.
+     * To find the cost of one lookup, compare the values before and after it. */
     uint64_t rows_work;
-    /* store_work() is a running total of the time that the store has spent on waiting for the disk
-     * and on handling long keys.  This field is its value at the last call of mvcc_spend.  The next
-     * call subtracts only the increase since then from the caller's time budget. */
+    /* The value of store_work() at the last call of mvcc_spend.  store_work() is the total time
+     * that the store has spent waiting for the disk and handling long keys.  Each call of
+     * mvcc_spend charges the caller's budget only for the increase since the previous call. */
     uint64_t store_work_spent;
     struct claim_cache claims; /* Lets a pop jump over the claimed jobs of a queue. */
     struct count_cache counts; /* Recent counts of large ranges, which speed up further counts. */

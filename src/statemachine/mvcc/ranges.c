@@ -168,8 +168,9 @@ static bool is_full(const struct listing *listing, size_t item_size)
            (result->n == query->limit || result->items.size + item_size > bytes_max_of(query));
 }
 
-/* Asks the store to load the values of the keys after `key` in the background.  Requests at most as
- * many values as the list has already returned, so that a short list causes few needless reads. */
+/* Asks the store to load the values of the keys after `key` in the background.  The number of
+ * values grows with the list: if the result has 10 keys so far, at most 10 values are loaded ahead.
+ * This way, a short list causes few needless reads. */
 static enum err prefetch_values(struct listing *listing, struct slice key)
 {
     const struct list_query *query = listing->query;
@@ -245,8 +246,10 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
 }
 
 /* Adds `key` to the page if it was put or deleted after the revision that is being listed.
- * Deleting a large range, or the keys of a lease, happens gradually.  A key that such a delete has
- * yet to reach already counts as deleted. */
+ *
+ * `row` may not show a delete yet.  A delete of a large range, or of a lease's keys, is visible to
+ * reads at once, but updates the rows gradually.  So the function also checks whether such an
+ * unfinished delete covers `key`. */
 static enum err add_if_changed(struct listing *listing, struct slice key,
                                const struct index_row *row)
 {
@@ -315,8 +318,9 @@ static enum err visit(struct listing *listing, const struct walk *walk)
  * negative number if the next key comes from `live`, and a positive number if it comes from
  * `deleted`.
  *
- * Returns 0 if both scans are at the same key.  A key is never really in both tables.  So one of
- * the two rows is then only a tombstone: the write buffer's record that this row was removed. */
+ * Returns 0 if both scans are at the same key.  That happens after a key has moved from one table
+ * to the other.  The scan of the old table then still sees a tombstone, the write buffer's record
+ * that the row was removed. */
 static int merge_order(const struct listing *listing)
 {
     if (listing->deleted.ended)
@@ -328,9 +332,10 @@ static int merge_order(const struct listing *listing)
     return slice_compare(listing->live.key, listing->deleted.key);
 }
 
-/* Speeds up counting the keys at the latest revision, by skipping over many keys at once.  This
- * works only if every key in TABLE_KEYS is to be counted.  So the function does nothing if the
- * query has a pattern, or while a range is being deleted. */
+/* A fast path for count-only queries: counts many keys in one step, without looking at each key.
+ * That is correct only if every key in TABLE_KEYS counts.  So the function does nothing if the
+ * query has a pattern, or while a range is being deleted.  It also requires `keys_only`, which is
+ * set only for a count at the latest revision. */
 static enum err count_many(struct listing *listing)
 {
     uint64_t n = *listing->work;
@@ -404,9 +409,9 @@ static enum err merge(struct listing *listing)
     return OK;
 }
 
-/* Narrows `range` to the keys that the next scan should cover.  The new range starts after any keys
- * that the listing has skipped, and lies within the next key range that the client may read.
- * Returns false if no keys are left. */
+/* Narrows `range` to the keys that the next scan should cover.  First it cuts off the part that
+ * skip_range has jumped over, such as the contents of a folder.  Then it keeps only the next
+ * stretch of keys that the client may read.  Returns false if no keys are left. */
 static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_range *range)
 {
     const struct auth_rights *reader = listing->query->reader;
@@ -424,8 +429,10 @@ static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_r
 }
 
 /* Opens cursors on the rest of the range, and lists its keys.  Returns when the page of results is
- * complete, or when the budget `listing->work` is spent.  It also returns when the listing must
- * skip ahead in the range, because that needs new cursors. */
+ * complete, or when the budget `listing->work` is spent.
+ *
+ * It also returns when the listing has to jump over many keys (`must_seek`), such as the contents
+ * of a folder.  The caller then calls again, to open new cursors past those keys. */
 static enum err walk_rest(struct listing *listing)
 {
     unsigned char bufs[2][KEY_SIZE_MAX + 1];

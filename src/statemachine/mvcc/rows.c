@@ -18,7 +18,8 @@ enum {
      *   8 bytes   the time of the change
      *   8 bytes   `offset`, the total size of all earlier changes */
     CHANGE_HEAD_SIZE = 19,
-    /* The change is a put, so its row includes the key's create revision and version. */
+    /* Set for a put, and clear for a delete.  Only the row of a put includes the key's create
+     * revision and version. */
     FLAG_PUT = 1 << 0,
     FLAG_LEASE = 1 << 1,
     FLAG_PREVIOUS = 1 << 2,

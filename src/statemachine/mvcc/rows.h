@@ -53,10 +53,10 @@ struct change_row {
 size_t change_row_size(const struct change_row *change);
 void change_row_encode(const struct change_row *change, unsigned char *out);
 bool change_row_decode(struct slice key, struct slice row, struct change_row *out);
-/* Returns about how many bytes the change takes in the store.  The result depends only on the key
- * and the value, so it is the same on all nodes.  In contrast, change_row_size can differ between
- * nodes: a row may link to an earlier delete of its key, and a node omits that link if it has
- * already removed the delete after a compaction. */
+/* Returns about how many bytes the change takes in the store.  The result depends only on the sizes
+ * of the key and the value, so it is the same on all nodes.  change_row_size is exact, but can
+ * differ between nodes: a row omits `previous` if that change was a delete that this node has
+ * already removed after a compaction. */
 uint64_t change_row_weight(const struct change_row *change);
 
 /* ---- TABLE_VERSIONS: shortcuts into the long history of a key

@@ -33,8 +33,8 @@ struct tables {
      * part of the digest by which nodes compare their states. */
     uint64_t sum;
     /* For each table, the ranges of keys that are known to be empty, so that scans can skip them.
-     * Use this only for tables whose rows are all created by tables_replace, which keeps the ranges
-     * correct. */
+     * tables_replace splits a range when it creates a row inside it.  Do not record ranges for a
+     * table that gets rows in any other way, because scans would skip those rows. */
     struct key_gaps gaps[STATE_TABLES];
 };
 
@@ -124,8 +124,11 @@ struct walk {
 };
 
 /* Positions `walk` at the first key of `range`.  The caller must call walk_close, even after an
- * error.  Until then, the keys in `range` must stay valid, and only keys that the walk has already
- * passed may be written. */
+ * error.  The walk does not copy the bytes of the range's bounds, so they must stay valid until
+ * walk_close.
+ *
+ * While the walk is open, the caller may change the table only at keys that the walk has already
+ * passed. */
 MUST_CHECK enum err walk_open(struct walk *walk, struct tables *tables, enum state_table table,
                               const struct walk_range *range);
 MUST_CHECK enum err walk_next(struct walk *walk);

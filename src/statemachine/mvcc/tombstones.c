@@ -1,12 +1,12 @@
 /* tombstones.c - moves a scan past tombstones: deleted keys that are still in the write buffer.
  *
- * A transaction fails if it reads too much, and it must get the same result on all nodes.  But the
- * number of tombstones depends on when each node last flushed, so tombstones must not count toward
- * the read limit.
+ * A transaction fails if it reads too many rows, but tombstones do not count toward that limit.
+ * Each node flushes its write buffer at different times, and so has different tombstones.  If they
+ * counted, a transaction could fail on one node and succeed on another.
  *
- * A scan may therefore meet any number of tombstones, and skipping them has to be cheap.  A long
- * run of tombstones is scanned once and then remembered as an empty range, which later scans jump
- * over (key_gaps.h). */
+ * Nothing limits how many tombstones a scan meets, so skipping them has to be cheap.  A long run of
+ * tombstones is scanned once and then remembered as an empty range, which later scans jump over
+ * (key_gaps.h). */
 #include "tombstones.h"
 
 #include "key_gaps.h"

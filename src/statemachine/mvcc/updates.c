@@ -201,9 +201,10 @@ enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
     return OK;
 }
 
-/* Inserts a delete of the key into the history, although no read will ever see that delete.
- * Compaction finds an old version of a key only through the change that replaced it.  Without the
- * delete, the key's value would stay in the store forever. */
+/* Removing the key from TABLE_KEYS would be enough for reads, because the whole history counts as
+ * compacted during an import.  But compaction finds an old value only through the change that
+ * replaced it.  So also insert a delete into the history, or the key's value would stay in the
+ * store forever. */
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work)
 {
@@ -217,9 +218,9 @@ void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *be
 
 /* ---- rolling back */
 
-/* Call when rolling back the put `change`.  If the put recreated a deleted key, this function adds
- * the key back to TABLE_DELETED.  It does not if a compaction has meanwhile removed the record of
- * the delete. */
+/* Call when rolling back the put `change`.  If the put recreated a deleted key, this function lists
+ * the key in TABLE_DELETED again.  That is skipped if a compaction has meanwhile removed the delete
+ * from TABLE_REVISIONS. */
 static enum err restore_deleted(struct mvcc *mvcc, const struct change_row *change)
 {
     unsigned char buf[POSITION_SIZE];

@@ -43,17 +43,20 @@ void mvcc_publish_lease_end(struct mvcc *mvcc, uint64_t lease);
 /* Completes the uncommitted revision, so that reads see it.  If no key was changed, no revision is
  * created. */
 void mvcc_commit(struct mvcc *mvcc);
-/* Inserts a key that is imported from etcd, without making a new revision.  The key must not exist
- * yet, and the whole history must have been compacted with mvcc_jump.
+/* Inserts a key that is imported from etcd, without making a new revision.  Sets *after to the
+ * key's new row in TABLE_KEYS.  The key must not exist yet.  Call mvcc_jump first, so that no read
+ * can see a revision older than the latest one.
  *
- * The change is stored under the key's original revision, `item->revision`, which must not exceed
- * the latest revision.  `sub` is the change's sequence number within that revision.  It must be
- * higher than the `sub` of every earlier change. */
+ * The put is stored at the key's original revision, `item->revision`, which must not exceed the
+ * latest revision.  `sub` is the put's sequence number within that revision.  It must be higher
+ * than every `sub` used so far, in any revision. */
 MUST_CHECK enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
                               struct index_row *after, uint64_t *work);
-/* Removes a key during an import from etcd, without making a new revision.  `before` is the key's
- * row in TABLE_KEYS.  The whole history must be compacted (mvcc_jump).  `sub` becomes the delete's
- * sequence number within its revision, and must be higher than that of any change so far. */
+/* Removes a key during an import from etcd.  The caller must first have compacted the whole history
+ * (mvcc_jump).  `before` is the key's row in TABLE_KEYS.
+ *
+ * The delete does not create a revision.  It is added to the latest revision, with the sequence
+ * number `sub`, which must be higher than that of any change so far. */
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work);
 void mvcc_fini(struct mvcc *mvcc);

@@ -26,9 +26,12 @@ struct version {
  * mvcc_read_value to get the value. */
 MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct version *out, uint64_t *work);
-/* Like mvcc_find, but the search starts at a known change of `key`, the one at the position `from`,
- * and goes back through the key's earlier changes.  If `from` lies before `view`, the function
- * assumes that this change is a delete, so the caller must not pass a put in that case. */
+/* Like mvcc_find, for a caller that already knows `from`, the position of a change of `key`.  The
+ * search goes back from there through the key's earlier changes, until it finds one that lies
+ * before `view`.
+ *
+ * If `from` itself lies before `view`, the function returns ERR_KEY_NOT_FOUND without reading the
+ * change.  That is right for a delete, but the caller must handle a put before `view` by itself. */
 MUST_CHECK enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                      struct kv_position from, struct version *out, uint64_t *work);
 /* Refers to one change of a key, which is a put or a delete.  If `at.revision` is 0, no change is
@@ -37,8 +40,9 @@ struct change_link {
     struct kv_position at;
     bool is_put;
 };
-/* Finds the last change of `key`, put or delete, before the position `view` in the history.  If
- * that change is a delete older than mvcc->horizon, compaction may have removed the change's row.
+/* Finds the last change of `key`, put or delete, before the position `view` in the history.  *out
+ * may refer to a delete older than `mvcc->horizon`.  Do not read the row of such a delete, because
+ * compaction may have removed the row.
  *
  * A delete of many keys runs in steps.  Until the delete reaches a key, this function reports the
  * key's previous change, whereas mvcc_find already treats the key as deleted. */

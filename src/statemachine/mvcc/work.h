@@ -45,17 +45,18 @@ static inline void work_spend(uint64_t *work, uint64_t amount)
     *work -= amount < *work ? amount : *work;
 }
 
-/* Returns the total time that the store's reads have so far spent on two things that callers cannot
- * predict: waiting for the disk, and verifying the segments of long keys.  The unit is about 50
- * ns. */
+/* Returns the total time that the store has spent waiting for the disk and verifying the checksums
+ * of long keys, in units of about 50 ns.  The store counts these two costs itself, because the
+ * caller of a read cannot estimate them. */
 static inline uint64_t store_work(const struct state_store *store)
 {
     return WORK_PER_US * store->waited_us + WORK_LOOKUP * store->verified_segments;
 }
 
-/* Subtracts `amount` from the time budget `*work`.  Also subtracts the time that the store has
- * spent since the last call on waiting for the disk and on verifying long keys.  Every loop that
- * reads rows must call this function.  Otherwise a slow disk would make the loop run far beyond its
+/* Subtracts `amount` from the budget `*work`, which counts units of about 50 ns.  Also subtracts
+ * the time that the store has spent since the last call on two things that only the store can
+ * measure: waiting for the disk, and verifying the checksums of long keys.  Every loop that reads
+ * rows must call this function.  Otherwise a slow disk would make the loop run far beyond its
  * budget. */
 static inline void mvcc_spend(struct mvcc *mvcc, uint64_t *work, uint64_t amount)
 {

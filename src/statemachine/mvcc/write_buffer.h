@@ -29,9 +29,9 @@ struct buffer_node {
      * points to the caller's key instead. */
     const unsigned char *key;
     uint16_t key_size;
-    /* An estimate of how much of an existing LMDB page a flush must rewrite for this row, in
-     * sixteenths of a page (PAGE_SHARES).  Neighbouring rows lie in the same page, so each row
-     * accounts for only a fraction of the page. */
+    /* A flush rewrites each existing LMDB page in which it changes a row.  This is an estimate of
+     * this row's share of that cost, in sixteenths of a page (PAGE_SHARES).  The share is 16 if no
+     * other changed row lies in the same page, and less if several do. */
     uint8_t page_share;
     bool tombstone : 1;
     /* True if neither the store nor an older write buffer has this key.  Deleting the key then
@@ -55,9 +55,13 @@ struct buffer_table {
 struct write_buffer {
     struct buffer_table tables[STATE_TABLES];
     size_t n;
-    /* Running totals of the buffer's memory, and of what its flush will write.  They are documented
-     * at the fields of the same names in struct buffer_usage (statemachine.h), to which
-     * buffer_usage_of copies them. */
+    /* Running totals, which buffer_usage_of reports in struct buffer_usage (statemachine.h):
+     *   bytes           the memory that the buffer uses
+     *   appended_bytes  the part of `bytes` that holds new rows of TABLE_REVISIONS
+     *   charge          the most bytes that a flush can add to the state's file
+     *   segments        the number of pieces (up to KEY_SEGMENT_SIZE bytes each) in which the
+     *                   keys are stored, not counting rows appended to TABLE_REVISIONS
+     *   freed_bytes     the approximate size of the compacted versions that a flush deletes */
     uint64_t bytes, appended_bytes, charge, segments, freed_bytes;
     /* Estimates of how many LMDB pages a flush rewrites, in sixteenths of a page.  The first field
      * is for TABLE_REVISIONS, and the second for all other tables. */

@@ -9,9 +9,10 @@
  *
  * Guards must see the state from before the program, so they all run before the first change.
  *
- * Running a guard later, against the old revision, would not work.  A program fails if it reads too
- * much, so the cost of each read must be the same on all nodes.  But a read of an old revision
- * steps over deleted keys, and each node purges those at its own time. */
+ * A guard cannot instead run later and read the old revision.  Such a read steps over deleted keys,
+ * and each node purges deleted keys at its own time, so the read would cost more on some nodes than
+ * on others.  A program fails if its reads cost too much.  The same program could thus fail on one
+ * node and succeed on another. */
 #include "program.h"
 
 #include "../lease/lease_store.h"
@@ -197,9 +198,9 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work, NULL };
-    /* A transaction may run in several passes.  The first pass evaluates the guards (the
-     * conditions), and marks the operations that the guards skip as KV_SKIP.  Later passes run
-     * neither the guards nor the skipped operations. */
+    /* The first pass over a transaction evaluates its guards (conditions).  It leaves the result
+     * type KV_GUARD for each guard, and KV_SKIP for each operation in a branch that is not taken.
+     * Any later pass steps over both kinds, and runs only the other operations. */
     if (run->has_run_guards && is_branch(step.result->type)) {
         run->next++;
         return OK;

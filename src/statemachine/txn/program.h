@@ -42,9 +42,9 @@ struct program_run {
     /* The disk space that a revert will need.  The revert computes this total before it changes any
      * key. */
     struct growth growth;
-    /* The first pass over the operations only evaluates their guards (conditions).  True once that
-     * pass is over.  The operations that the guards exclude are then marked KV_SKIP in
-     * `outcome.results`. */
+    /* False during the first pass over the operations, and true afterwards.  The first pass changes
+     * no keys.  It evaluates the guards (the transaction's conditions), and marks each operation
+     * that must not run as KV_SKIP in `outcome.results`. */
     bool has_run_guards;
     /* True during a trial run: a cheap run of the transaction that finds out whether it would fail,
      * and is then rolled back.  needs_trial in program.c explains which transactions get a trial

@@ -31,9 +31,9 @@
 #include <holdfast/statemachine_reads.h>
 
 enum {
-    /* The cost of reverting one key, in units of about 50 ns of the event loop's time budget.  It
-     * is high because the key's old version may have to come from the disk.  The number is chosen
-     * so that a revert reads no more values per loop iteration than a request to list keys does. */
+    /* The cost of reverting one key, in units of about 50 ns of the event loop's time budget.  Each
+     * key may need a disk read for its old version.  This high cost limits those reads: in one loop
+     * iteration, a revert reads no more values than a listing of keys may. */
     WORK_OLD_VERSION = 160,
 };
 
@@ -143,9 +143,10 @@ static enum err revert_key(const struct step *step, struct slice key)
         err = compare(step, key, &then, &now, &differs);
     if (err != OK || !differs)
         return err;
-    /* A lock is a key named NAME/LEASE, where LEASE is the id of the holder's lease.  A later put
-     * may have detached the key from that lease.  The lock is still held as long as the lease
-     * exists, so the revert must not delete the key. */
+    /* The revert must not delete the key of a lock that is still held.  is_left_alone normally
+     * protects such a key, because it has a lease.  But if a client has overwritten the key
+     * (`version` > 1), the key may have lost its lease.  So also recognize a lock by its key's
+     * name, NAME/LEASE.  The lock is held as long as the lease in that name exists. */
     bool breaks_lock = !exists(&then) && now.row.version > 1 && lock_key_is_unambiguous(key) &&
                        leases_is_lock_key(step->sm, key);
     if (is_left_alone(&then, &now) || breaks_lock) {

@@ -43,9 +43,9 @@ enum {
      * In that run, a range delete searches the transaction's other operations for keys in its
      * range.  Searching this many operations costs one unit of work (about 50 ns). */
     STEPS_PER_UNIT = 2,
-    /* The processor time of a transaction is counted in units of work, of about 50 ns each.  One
-     * unit pays for copying this many bytes of a value into a new version of a key, and for
-     * flushing them later. */
+    /* A put with `keep_value` copies the key's stored value into the new version of the key.
+     * Copying this many bytes, and later writing them to disk, costs one unit of work (about 50
+     * ns). */
     WORK_COPY_BYTES = 16,
 };
 
@@ -258,8 +258,11 @@ static enum err put(const struct step *step, struct slice key, const struct vers
 static bool lease_is_authorized(const struct step *step)
 {
     /* Search only this many earlier operations, so that a long transaction does not take quadratic
-     * time.  All nodes must use the same number.  If the search finds nothing, the lease's keys are
-     * checked again, and that can push the transaction over its read limit. */
+     * time.
+     *
+     * All nodes must use the same number.  If the search finds nothing, the lease's keys are read
+     * again, which counts against the transaction's read limit.  With different numbers, a
+     * transaction could thus fail on one node and succeed on another. */
     enum { SEARCHED = 1024 };
     const struct program_run *run = step->run;
     uint32_t first = run->next > SEARCHED ? run->next - SEARCHED : 0;
@@ -412,12 +415,13 @@ static bool covers(const struct kv_op *range, struct slice key)
                                         : kv_range_contains(range->key, range->end, key);
 }
 
-/* Returns true if `key`, last changed at `revision`, must be treated as deleted in a trial run (a
- * run of the transaction that is always rolled back).
+/* Returns true if `key` is still stored, but counts as deleted by one of this transaction's range
+ * deletes.  `revision` is the revision of the key's last change.
  *
- * A trial run does not remove most keys of a deleted range.  It records the range in `run->hidden`
- * instead.  A key in a recorded range counts as deleted, unless the transaction itself has written
- * the key. */
+ * This happens only in a trial run, which finds out whether the transaction would fail and is then
+ * rolled back.  To save time, a trial run records a deleted range in `run->hidden` instead of
+ * deleting all its keys.  A key with a `revision` above `run->revision` was written by the
+ * transaction itself, and is never hidden. */
 static bool is_hidden(const struct step *step, struct slice key, uint64_t revision)
 {
     const struct program_run *run = step->run;
@@ -442,11 +446,12 @@ static enum err delete_if_covered(const struct step *step, struct slice key)
 }
 
 /* Stands in for a range delete during a trial run.  A trial run only finds out whether the
- * transaction would fail, so it avoids deleting the whole range.
+ * transaction would fail, so it avoids deleting the whole range.  Instead, this function records
+ * the range in `run->hidden`, which makes later listings skip the range's keys.
  *
- * This function deletes only those keys in the range that another operation names, or that an
- * earlier append or pop has returned.  It also records the range in run->hidden, so that later list
- * operations treat the whole range as deleted. */
+ * Hiding has no effect on operations that name a single key, or on keys that this transaction has
+ * written.  So the function really deletes two kinds of keys in the range: those that any operation
+ * names, and those in the result of an earlier append or pop, which can create keys. */
 static enum err delete_named_keys(const struct step *step)
 {
     struct program_run *run = step->run;

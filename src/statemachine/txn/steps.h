@@ -30,14 +30,16 @@ struct step {
     const struct pattern *pattern;
 };
 
-/* A transaction makes a planning pass over its operations before it changes anything.  This
- * function plans one operation.  For a guard (a condition), it evaluates the guard.  For a range
- * delete, it counts the keys toward the transaction's read limit, so that a large delete is
- * recognized as expensive before it begins.  Other operations need no planning. */
+/* Plans one operation.  A transaction plans its operations before it changes anything.
+ *   - A guard (a condition) is evaluated.
+ *   - A range delete counts its keys toward the transaction's read limit.  A delete that is too
+ *     large thus exceeds the limit before it has deleted any key.
+ *   - Other operations need no planning. */
 MUST_CHECK enum err operation_plan(const struct step *step);
 MUST_CHECK enum err operation_run(const struct step *step);
-/* Deletes the keys that are attached to `lease`, a limited batch in each call.  The first call
- * checks that the requester has write access to all of the keys. */
+/* Deletes the next batch of the keys that are attached to `lease`.  Call it again while
+ * `step->run->in_range` is true.  The first call checks that the requester has write access to all
+ * of the lease's keys. */
 MUST_CHECK enum err operation_end_lease(const struct step *step, uint64_t lease);
 
 #endif

@@ -48,10 +48,10 @@ static void put_rows(struct lmdb_txn *txn, MDB_dbi dbi, const struct meta_put *r
         lmdb_txn_put_meta(txn, dbi, &rows[i]);
 }
 
-/* Generates the data directory's secret key.  If the directory is copied and both copies are
- * started, the two processes detect that by signing messages with this key (claim.h).  The key is
- * written when the directory is created, so that even a copy made before the node's first start
- * contains it. */
+/* Generates the data directory's secret key.  A copy of the directory has the same key.  So if a
+ * process gets a message that another process has signed with this key, it knows that a copy is
+ * running (claim.h).  The key is written when the directory is created, so that even a copy made
+ * before the node's first start contains it. */
 static void write_directory_key(struct lmdb_txn *txn, MDB_dbi meta)
 {
     unsigned char key[DIRECTORY_KEY_SIZE];

@@ -88,8 +88,8 @@ static int make_path(const char *path)
 
 struct contents {
     bool lock, log, state, creating, old_state, incoming;
-    /* The name of any one directory entry whose name Holdfast uses for its own files or folders, or
-     * "" if there is none. */
+    /* One name in the directory that Holdfast uses for its own files or folders, such as "log".
+     * Empty if there is none. */
     char used[NAME_MAX + 1];
     /* The name of one file in the directory that is not Holdfast's, or empty if there is none. */
     char other[NAME_MAX + 1];
@@ -171,9 +171,9 @@ static void warn_of_other_files(const char *path, const struct contents *found)
 
 /* Verifies an existing node's files, and finishes a snapshot installation that was interrupted.
  *
- * If the state is damaged, this function cannot tell whether an installation is pending, because
- * that needs the state's applied index.  The node then starts with an empty state, and fetches a
- * new snapshot. */
+ * If the state is damaged, the node starts with an empty state instead, and later fetches a new
+ * snapshot.  No installation is finished then, because only the state's applied index could tell
+ * whether one is pending. */
 static enum err recover(struct data_directory *dir, struct identity *identity, bool has_state,
                         enum startup_check check, char *message)
 {
@@ -184,8 +184,9 @@ static enum err recover(struct data_directory *dir, struct identity *identity, b
         return err;
     if (has_state && startup_check_state(dir->path, check, dir->damage)) {
         char file[ENV_PATH_MAX];
-        /* The node may have discarded its state file to make disk space for a snapshot.  If so,
-         * truncate the discarded file now to free its blocks. */
+        /* A node that needs disk space for a snapshot discards its state by renaming the state's
+         * file to DISCARDED_FILE.  Record whether that file exists.  Renaming frees no disk blocks,
+         * so also truncate the file. */
         dir->discarded = files_join(file, dir->path, DISCARDED_FILE) == 0 &&
                          (truncate(file, 0) == 0 || access(file, F_OK) == 0);
         return create_empty_state(dir->path, identity, message);
@@ -208,17 +209,19 @@ static enum err recover_or_create(struct data_directory *dir, struct identity *i
     if (found.log)
         return recover(dir, identity, found.state, check, message);
     warn_of_other_files(path, &found);
-    /* The incarnation is the data directory's random id.  A joining node has already chosen it, and
-     * the cluster has recorded it, so only mark the directory as joining.  Any other node generates
-     * its incarnation now. */
+    /* The new data directory needs an incarnation, its random id.  A node that joins a cluster has
+     * already chosen one and told the cluster, so it must keep that id.
+     *
+     * A joining node also creates a marker file.  If the node crashes now, the marker keeps the
+     * next start from creating an empty cluster in this directory. */
     if (identity->incarnation_chosen)
         err = marker_create(path, JOINING_FILE, message);
     else
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     if (err != OK)
         return err;
-    /* The chosen incarnation is now used up.  If `identity` is later used to create another data
-     * directory, that directory must get a new random id. */
+    /* No two data directories may have the same incarnation.  Clear the flag, so that a new
+     * incarnation is generated if `identity` is used to create another directory. */
     identity->incarnation_chosen = false;
     dir->created = true;
     return create_environments(path, &(struct creation){ .identity = identity }, message);

@@ -153,13 +153,14 @@ static bool remove_world_access(int fd, const struct stat *file, const struct st
 /* ---- Checking who owns the components of the path */
 
 struct path_owners {
-    /* The file whose owner a process should act as, if the process runs as root.  Normally this
-     * file is the last component of the path that exists.  But if the path contains symbolic links
-     * that root does not own, it is the first of those links. */
+    /* A process that runs as root accesses the data directory as the user `owner.st_uid`.  `owner`
+     * describes the first symbolic link in the path that root does not own.  If there is no such
+     * link, it describes the last component of the path that exists. */
     struct stat owner;
-    /* Any user can create a directory in a world-writable place such as /tmp, so a component of the
-     * path may belong to an untrusted user, `taken_by`.  `taken_size` is the length of the path up
-     * to and including the first component for which that is the case, or 0 if there is none. */
+    /* These describe the first component of the path that an untrusted user owns in a
+     * world-writable directory.  For example, if another user has created /tmp/db in the path
+     * /tmp/db/n1, `taken_by` is that user, and `taken_size` is 7, the length of "/tmp/db".
+     * `taken_size` is 0 if there is no such component. */
     int taken_size;
     uid_t taken_by;
 };

@@ -116,8 +116,9 @@ static enum err open_part(const char *file, int *fd, char *fault, char *message)
     return OK;
 }
 
-/* Returns true if the log's `meta` table has a non-empty row `format`.  If this program cannot open
- * a log that has this row, the log was written by another version, and is not damaged. */
+/* Returns true if the log's `meta` table has a non-empty row `format`.  This tells apart two
+ * reasons why a log's format is not recognised.  If the row is there, another version of the
+ * program wrote the log.  If it is missing, the log may be damaged. */
 static bool log_names_a_format(const struct plan *plan)
 {
     char ignored[STORAGE_MESSAGE_MAX];
@@ -127,9 +128,9 @@ static bool log_names_a_format(const struct plan *plan)
 
 /* Checks the pages and the identity of the log, and notes any damage in `log_fault`.
  *
- * Call check_state first, because this function needs its result.  A log without the metadata row
- * `format` is either damaged, or was written by another program.  If check_state found an intact
- * state, the directory must be Holdfast's, so the log counts as damaged. */
+ * Call check_state first.  A log that lacks the metadata row `format` could be damaged, or could
+ * belong to another program, and `state_fault` decides which.  If the state is intact, the
+ * directory is Holdfast's, and the log counts as damaged. */
 static enum err check_log(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
@@ -207,12 +208,12 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
     return err;
 }
 
-/* Called for each log entry, starting at the state's applied index.  Adds the entry to the range of
- * entries that the recovery keeps.
+/* Called for each log entry, starting at the state's applied index.  Extends the range of entries
+ * that the recovery keeps, which ends at `found->last`.  Returns false to stop the scan.
  *
- * The log file may be an outdated copy, with entries that a later leader has since replaced.  Then
- * the log's entry at the applied index has a different term than the state has recorded (Raft
- * paper, §5.3), and no entry is kept. */
+ * The entry at the applied index only serves as a check.  If its term differs from the term in the
+ * state, the log is an outdated copy whose entries a later leader has replaced (Raft paper, §5.3).
+ * The recovery then keeps no entries. */
 static bool accept_entry(void *arg, const struct readonly_entry *entry)
 {
     struct plan *plan = arg;
@@ -281,8 +282,8 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
     if (err == OK && has_incoming && !has_fault(found->log_fault)) {
         err = swap_recover(plan->path, !has_fault(found->state_fault), &found->identity, message);
         /* swap_recover may have replaced the state with a received snapshot, so check the state
-         * again.  ERR_CORRUPT means that the snapshot is damaged, and the old state may still be
-         * usable. */
+         * again.  Do so after ERR_CORRUPT too: the snapshot may be damaged while the old state is
+         * still usable. */
         if (err == OK || err == ERR_CORRUPT)
             err = check_state(plan, &verifier, message);
     }
@@ -305,12 +306,13 @@ static enum err examine(struct plan *plan, bool has_incoming, char *message)
                         has_fault(found->log_fault) ? found->log_fault : "is empty");
 }
 
-/* If the request names the cluster to recover from (`from_cluster`), checks that the node is in
- * that cluster.
+/* Returns ERR_FOREIGN if the request names a cluster to recover from (`from_cluster`), and the node
+ * is in another cluster.
  *
- * If the node has already been recovered from that cluster, sets `plan->found->done`, so that the
- * recovery is skipped.  Otherwise, running the same command again would create yet another cluster,
- * and take the node out of the one that the first run created. */
+ * There is one exception: the node has already been recovered from the named cluster, and the
+ * request has no `min_revision`.  The operator is then just repeating the command.  The function
+ * returns OK and sets `plan->found->done`, which skips the recovery.  A second recovery would take
+ * the node out of the cluster that the first one created. */
 static enum err check_cluster(const struct plan *plan, char *message)
 {
     const struct identity *identity = &plan->found->identity;
@@ -337,8 +339,9 @@ static uint64_t old_cluster(const struct identity *old)
                                                                  : old->cluster;
 }
 
-/* Chooses the ids of the new cluster and the node.  The identity's `raft_addr` stays empty until
- * the first start stores it, so the directory may still move to another machine. */
+/* Chooses the ids of the new cluster and the node.  The identity's `raft_addr` is left empty, and
+ * the node fills it in at its first start.  Until then, the operator can move the directory to a
+ * machine with another address. */
 static void choose_identity(struct plan *plan)
 {
     const struct identity *old = &plan->found->identity;
@@ -348,8 +351,9 @@ static void choose_identity(struct plan *plan)
         random_bytes(&identity->id, sizeof identity->id);
     }
     struct lineage lineage = identity_lineage(old);
-    /* The lineage's origin is the id of the first cluster, before any restore or recovery.  Prefer
-     * the copy of that id in the state, because the log may be lost. */
+    /* `origin` is the id of the first cluster, before any restore or recovery.  Both the log and
+     * the state record that id.  `old` was read from the log, which may be damaged or lost, so
+     * prefer the id from the state. */
     if (plan->state_origin != 0)
         lineage.origin = plan->state_origin;
     identity->lineage = lineage_next(lineage, plan->found->last_ms, clock_wall_ms());
@@ -395,7 +399,9 @@ static void append(struct plan *plan, struct slice record)
 {
     struct log_entry entry = { .record = record };
     const struct log_job job = { .first = next_index(plan), .n = 1, .entries = &entry };
-    /* Each entry becomes exactly one LMDB row, so next_index can derive the index from `n_rows`. */
+    /* next_index uses `n_rows` as the number of entries, but log_rows_append counts LMDB values in
+     * it.  The two agree because each call stores one entry, and `false` keeps that entry from
+     * being split into several values. */
     log_rows_append(plan->txn, plan->entries, &plan->n_rows, &job, false);
 }
 
@@ -515,12 +521,12 @@ static enum err replace_state(const struct plan *plan, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
 }
 
-/* Deletes `row` from the state's `meta` table.  The same transaction stores the data's origin,
- * which is the id of the first cluster from which the data descends.
+/* Deletes `row` from the state's `meta` table.
  *
- * This runs before the recovery is committed, so after a crash the directory may still belong to
- * the old cluster.  Storing the origin is safe anyway, because the old and the recovered cluster
- * have the same origin. */
+ * The same transaction stores the data's origin: the id of the first cluster, before any restore or
+ * recovery.  The caller deletes the row `cluster`, which may be the state's only record of that id.
+ * Storing the origin is safe even if the recovery crashes and the node stays in its old cluster,
+ * because the old and the recovered cluster have the same origin. */
 static enum err delete_state_row(const struct plan *plan, const char *row, char *message)
 {
     char full[ENV_PATH_MAX];

@@ -27,8 +27,8 @@
 /* The node's identity is stored as metadata rows, such as its name and its cluster's id.  These are
  * the indexes of those rows in the array that meta_of_identity fills. */
 enum { FORMAT, CLUSTER, ID, NAME, RAFT_ADDR, MEMBERS, INCARNATION };
-/* The indexes of the optional rows.  They follow the required rows in the array that
- * meta_of_identity builds. */
+/* The indexes of the optional rows.  meta_of_identity does not fill these; read_identity adds them
+ * to the same array. */
 enum { ORIGIN = IDENTITY_ROWS, WITNESS, LINEAGE, ALL_ROWS };
 
 static enum err compare(const char *path, const struct meta_put *found, const struct meta_put *ours,

@@ -55,9 +55,9 @@ bool data_directory_request_check(const char *path)
      * node will simply find the damage again. */
     int fd = openat(directory, CHECK_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
                     files_mode(0600));
-    /* Creating CHECK_FILE may fail on a full disk.  That does not matter if the node has discarded
-     * its state to make space for a snapshot.  The next start then finds DISCARDED_FILE, and so
-     * knows without a check that the state is unusable. */
+    /* On a full disk, creating CHECK_FILE may fail.  Report success anyway if DISCARDED_FILE
+     * exists.  That file means that the node has deleted its state to make space for a snapshot, so
+     * the next start needs no check to know that the state is unusable. */
     bool is_discarded = faccessat(directory, DISCARDED_FILE, F_OK, 0) == 0;
     close(directory);
     return (fd >= 0 && close(fd) == 0) || is_discarded;

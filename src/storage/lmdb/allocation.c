@@ -56,9 +56,10 @@ static void switch_to_copy_on_write(struct allocation *allocation, MDB_env *env)
     allocation->copies_on_write = true;
 }
 
-/* Switches to copy-on-write mode if the file system turns out to copy on write.  The test uses
- * LMDB's header pages, because every commit overwrites one of them.  If those pages have moved on
- * the disk since the last check, or their blocks are shared, then an overwrite needs new blocks. */
+/* Checks whether the file system writes changed data to new blocks, instead of overwriting the old
+ * ones.  If so, switches the store to copy-on-write mode.  LMDB's header pages make a good test,
+ * because every commit writes one of them.  There are two signs: the pages have moved on the disk
+ * since the last check, or their blocks are shared with another file. */
 static void switch_if_headers_are_copied(struct allocation *allocation, MDB_env *env)
 {
     if (allocation->copies_on_write)
@@ -153,8 +154,9 @@ bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t
         *refusal(allocation) = code;
         return false;
     }
-    /* LMDB writes only to blocks that we have already allocated, and yet its write ran out of
-     * space.  So the file system must be copy-on-write. */
+    /* LMDB writes only to blocks that we have already allocated.  Overwriting them in place needs
+     * no new space, yet the write ran out of space.  So this file system must be copy-on-write: it
+     * puts each write into new blocks. */
     if (!allocation->copies_on_write)
         switch_to_copy_on_write(allocation, env);
     return copy_on_write_make_space(&allocation->copy_on_write, env, bytes, code);
@@ -193,8 +195,9 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
     uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
     if (!allocation->copies_on_write && in_place_is_ineffective(&allocation->in_place, env))
         switch_to_copy_on_write(allocation, env);
-    /* An idle store makes no commits, so call allocation_on_commit here as well.  It detects a new
-     * file system snapshot, and regrows the ballast (the file that reserves disk space). */
+    /* An idle store makes no commits, so run the checks that follow a commit here as well.  They
+     * notice if a file system snapshot now shares the data file's blocks, so that overwrites need
+     * new blocks.  They also regrow the ballast (the file that reserves disk space). */
     allocation_on_commit(allocation, env, 0, 0);
     if (bytes > 0 && !serve_request(allocation, env, bytes))
         allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;
@@ -204,14 +207,15 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
 
 enum {
     /* The disk space (2 MiB) that a received snapshot must leave free if the old state is kept
-     * until the snapshot is installed.  So little is enough because installing the snapshot soon
-     * frees the old state. */
+     * until the snapshot is installed.  This margin can be small, because the installation soon
+     * frees the old state's space. */
     SNAPSHOT_NEXT_TO_STATE_LEAVES_BYTES = DISK_RESERVE_BYTES / 8,
-    /* The next two values are the disk space that a received snapshot must leave free if the old
-     * state is deleted before the download.  Installing the snapshot then frees nothing, so all of
-     * DISK_RESERVE_BYTES must stay free.  The second value applies if the stores hold their
-     * reserves in placeholder (ballast) files.  The log's ballast file then already holds half of
-     * the reserve. */
+    /* The disk space that a received snapshot must leave free if the old state is deleted before
+     * the download.  Installing the snapshot then frees nothing, so the snapshot must leave all of
+     * DISK_RESERVE_BYTES for the log.
+     *
+     * SNAPSHOT_WITH_BALLAST_LEAVES_BYTES is used instead if the log holds disk blocks in a
+     * placeholder file (ballast.h).  That file already provides half of DISK_RESERVE_BYTES. */
     SNAPSHOT_INSTEAD_OF_STATE_LEAVES_BYTES = DISK_RESERVE_BYTES,
     SNAPSHOT_WITH_BALLAST_LEAVES_BYTES = DISK_RESERVE_BYTES / 2,
 };

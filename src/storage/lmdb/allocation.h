@@ -38,9 +38,9 @@ struct allocation {
     atomic_bool copies_on_write;
     struct in_place in_place;
     struct copy_on_write copy_on_write;
-    /* Identifies where LMDB's meta pages were on the disk after the last commit, or is 0 if that is
-     * unknown.  Every commit overwrites a meta page.  So if the pages have moved, the file system
-     * must be a copy-on-write one. */
+    /* A number that identifies the disk blocks that held LMDB's meta pages after the last commit,
+     * or 0 if unknown.  Every commit overwrites a meta page.  An ordinary file system does that in
+     * place, so a change of this number reveals a copy-on-write file system. */
     uint64_t header_place;
 
     /* The size, in bytes, to which the event loop wants store_space.allocated_bytes to grow.  0 if
@@ -80,9 +80,9 @@ uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t b
  * changed. */
 void allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes);
 
-/* Returns false if writing `bytes` of pages needs more new blocks than the disk has free.
- * Otherwise reserves the blocks until this thread calls allocation_end_write, so that the process's
- * other store (log or state) does not take them. */
+/* Call before writing pages with a total size of `bytes`.  Returns false if the write needs more
+ * new blocks than the disk has free.  Otherwise reserves the blocks until this thread calls
+ * allocation_end_write, so that the process's other store (log or state) does not take them. */
 bool allocation_begin_write(struct allocation *allocation, MDB_env *env, uint64_t bytes);
 void allocation_end_write(void);
 
@@ -91,9 +91,10 @@ void allocation_end_write(void);
 /* Call after a commit that added `grown_bytes` to the pages in use, and freed `freed_bytes`. */
 void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
                           uint64_t freed_bytes);
-/* Gives reserved disk blocks back to the file system, to make room for a write of `bytes`.  Returns
- * true if the write should be tried again.  `code` is the errno with which the write failed, or 0
- * if allocation_begin_write refused the write. */
+/* Call when a write of `bytes` has found no disk space.  A copy-on-write file system needs new
+ * blocks even to overwrite a page, so this function frees some of the blocks that the store holds
+ * in reserve.  Returns true if the write should be tried again.  `code` is the errno with which the
+ * write failed, or 0 if allocation_begin_write refused the write. */
 bool allocation_make_space(struct allocation *allocation, MDB_env *env, uint64_t bytes, int code);
 /* Returns true if a copy-on-write file system is so full that the blocks of recently freed LMDB
  * pages should be given back to it. */

@@ -135,9 +135,9 @@ uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
             if (code == 0)
                 made += piece_bytes;
         }
-        /* The loop above has rebuilt the ballast, the file that reserves disk space.  If it failed
-         * before reaching `target`, the file system is full again.  Then retry with one piece less
-         * than the amount that fitted, to leave space for the caller's write. */
+        /* If the disk filled up before the new file reached `target`, the file has taken the last
+         * free space.  Shrinking is meant to leave some space free, so try again with one piece
+         * less than what fitted. */
         if (code != 0)
             target = excess(made, piece_bytes);
         if (made == 0)

@@ -24,9 +24,11 @@ void ballast_empty_if_sparse(const char *path);
 uint64_t ballast_bytes(const char *path);
 /* Grows the ballast file by `piece_bytes`, and creates it if necessary.  Returns 0 or an errno. */
 int ballast_grow(const char *path, uint64_t piece_bytes);
-/* Shrinks the ballast file by whole pieces of `piece_bytes`, until at most `bytes` are left.  It
- * may release more if the file system is too full to shorten a file.  Returns the number of bytes
- * released. */
+/* Shrinks the ballast file to `bytes`, rounded down to a multiple of `piece_bytes`.  Returns the
+ * number of bytes released.
+ *
+ * On a full file system, even truncating a file can fail.  The function then deletes the file and
+ * builds it again, and the new file may be smaller than requested. */
 uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes);
 
 #endif

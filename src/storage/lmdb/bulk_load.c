@@ -1,7 +1,8 @@
 /* bulk_load.c - fills a new LMDB file in many small transactions, without an fsync after each.
  *
- * The kernel writes one transaction to disk while the next is being built.  So memory use stays
- * bounded, and an fdatasync of the Raft log never waits behind more than one of these
+ * After each commit, the loader waits until the previous transaction has been written to disk, and
+ * then has the kernel start writing the new one.  Unwritten pages therefore cannot pile up in
+ * memory, and an fdatasync of the Raft log never waits behind more than one of these
  * transactions. */
 #include "bulk_load.h"
 

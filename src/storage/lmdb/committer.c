@@ -46,7 +46,7 @@ static void add_unlisted(void *arg, uint64_t page)
     struct committer *committer = arg;
     size_t n = committer->n_unlisted;
     bool is_zero_or_power_of_two = (n & (n - 1)) == 0;
-    if (is_zero_or_power_of_two) /* Double the array whenever the count reaches a power of two. */
+    if (is_zero_or_power_of_two)
         committer->unlisted = memory_grow(committer->unlisted, 2 * n + 1, sizeof(size_t));
     committer->unlisted[n] = page;
     committer->n_unlisted++;
@@ -110,8 +110,8 @@ static uint64_t free_list_bytes(MDB_txn *txn)
 
 static struct effect measure(const struct committer *committer, MDB_txn *txn)
 {
-    /* These are the handles of all databases that the store can have.  A handle that is not open
-     * counts as an empty database. */
+    /* LMDB numbers database handles consecutively, so we can list every handle that the store might
+     * use.  lmdb_used_bytes counts 0 bytes for a handle that is not open. */
     MDB_dbi all[ENV_DBS_MAX];
     for (MDB_dbi i = 0; i < ENV_DBS_MAX; i++)
         all[i] = LMDB_RESERVED_HANDLES + i;
@@ -135,11 +135,10 @@ static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struc
     return !effect->was_refused;
 }
 
-/* Commits `txn`.  If the file cannot get the disk blocks that `txn` needs, marks `txn` as failed
- * instead.
+/* Commits `txn`, or marks it as failed if the file cannot get the disk blocks that it needs.
  *
- * `used` comes from the committer_build_fn, and is the size of the pages in use after `txn`.  A
- * `used` of 0 instead allows `txn` to take the blocks that are reserved for transactions that free
+ * `used` is the result of the committer_build_fn: the total size of the pages in use after `txn`.
+ * The special value 0 lets `txn` use the reserve of blocks that is kept for transactions that free
  * space. */
 static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn, uint64_t used,
                               enum attempt attempt, struct effect *effect)
@@ -154,12 +153,12 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     uint64_t disk_left_bytes = attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0;
     uint64_t owned = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);
     bool grows = end > (info.me_last_pgno + 1) * page;
-    /* The last `tail` bytes of the allocated blocks are a reserve for transactions that free space.
-     * Normally, any other transaction must end before the reserve.
+    /* The last `tail` bytes of the `owned` bytes are reserved for transactions that free space.
+     * Any other transaction that grows the file must stop short of that reserve.
      *
-     * But an earlier transaction that freed space may already have extended the file into the
-     * reserve.  So a transaction that does not grow the file only has to leave `tail` bytes unused,
-     * anywhere in the file. */
+     * The file may already reach into the reserve, after a transaction that freed space.  Comparing
+     * `end` would then refuse even a transaction that only reuses free pages.  So if the file does
+     * not grow, compare `used`, the size of the pages in use. */
     uint64_t occupied = grows ? end : used;
     bool may_take_tail = used == 0;
     bool takes_tail = occupied + tail > owned;
@@ -170,10 +169,15 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     *effect = measure(committer, txn->txn);
     if (!begin_write(committer, txn, effect))
         return;
-    /* Extend the file to `end`, because the commit alone may leave it shorter: LMDB never writes a
-     * page that the transaction has both added and freed.  A missing page makes the file look
-     * truncated, unless that page is in LMDB's free list.  With ATTEMPT_FREE_LATER, the freed pages
-     * are kept out of the free list for now. */
+    /* Lengthen the file before the commit, in two cases.
+     *
+     * If the transaction grows the file, allocation_lengthen does so in one large step, because an
+     * fdatasync is slower whenever the length has changed.
+     *
+     * With ATTEMPT_FREE_LATER, the file could otherwise look truncated.  LMDB never writes a page
+     * that the transaction has both added and freed, so the file may end before such a page.
+     * lmdb_check_length accepts a missing page only if it is in LMDB's free list, and this attempt
+     * keeps the freed pages out of that list. */
     if (grows || attempt == ATTEMPT_FREE_LATER)
         allocation_lengthen(&committer->allocation, env, end);
     size_t unlisted_before = committer->n_unlisted;
@@ -203,8 +207,9 @@ static bool no_fdatasync_has_begun(MDB_env *env, uint64_t count_before)
     return mdb_env_sync(env, 1) == 0 && paced_flush_count() > 0;
 }
 
-/* Returns true if the failed `txn` can safely be tried again.  That requires that it failed for
- * lack of space, and did not change any page that is in use. */
+/* Returns true if the failed `txn` can safely be tried again.  It must have failed for lack of
+ * space, and before its commit reached fdatasync.  Until that call, LMDB writes only to free pages,
+ * so the stored data is untouched. */
 static bool may_be_retried(MDB_env *env, const struct lmdb_txn *txn, uint64_t flushes_before)
 {
     if (txn->code == MDB_MAP_FULL)
@@ -236,9 +241,12 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
     return txn;
 }
 
-/* Calls try_once.  If the disk is full and the store can release some of its reserved blocks,
- * releases them and tries again.  There are up to three retries, because space can run out at three
- * points: when the transaction begins, before its pages are written, and while they are written. */
+/* Calls try_once.  If the disk is full, gives reserved blocks back to the file system, if there are
+ * any to give, and tries again.
+ *
+ * A transaction can run out of space at three points: when it begins, before its pages are written,
+ * and while they are written.  A retry may get past one point and fail at the next, so there are up
+ * to three retries. */
 static struct lmdb_txn try_commit(struct committer *committer, enum attempt attempt,
                                   committer_build_fn *build, void *arg)
 {
@@ -260,19 +268,19 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
     return txn;
 }
 
-/* `unlisted` holds the free pages that are not in LMDB's free list yet.  Returns how many of them
- * the next commit should add to that list.
+/* Returns how many pages from `committer->unlisted` the next commit should add to LMDB's free list.
  *
- * The page numbers that one commit adds must all fit into one page.  The commit also frees some
- * pages of its own, so the numbers from `unlisted` may fill only half a page. */
+ * LMDB stores all page numbers that a commit adds in one row.  A row larger than a page needs
+ * adjacent free pages, which a full file may lack.  So take at most half a page of numbers.  The
+ * other half is for the pages that the commit itself frees. */
 static size_t pages_to_list(const struct committer *committer)
 {
     return MIN(committer->n_unlisted, lmdb_page_bytes(committer->env) / 2 / sizeof(size_t));
 }
 
-/* A committer_build_fn that changes no data.  The transaction's only purpose is to add free pages
- * to LMDB's free list.  It adds some of the pages in `committer->unlisted`, which are free but not
- * yet on that list. */
+/* Builds a transaction that changes no data, but moves free pages to LMDB's free list (a
+ * committer_build_fn).  The function takes some pages from `committer->unlisted`, and tells LMDB
+ * that this transaction has freed them.  The commit then puts those pages on the free list. */
 static uint64_t build_release(void *arg, struct lmdb_txn *txn, enum attempt attempt)
 {
     const struct committer *committer = arg;
@@ -302,8 +310,8 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
 {
     struct lmdb_txn txn = { .code = MDB_MAP_FULL };
     committer->commit_us = 0;
-    /* If `blocked` is set, the previous write did not fit.  Go straight to ATTEMPT_ALL_SPACE,
-     * because the earlier kinds of attempt have already failed for that write. */
+    /* `blocked` means that the last call found no space, and this call is normally a retry of the
+     * same write.  Skip the attempts before ATTEMPT_ALL_SPACE, which have already failed. */
     enum attempt attempt = committer->blocked ? ATTEMPT_ALL_SPACE : first;
     for (; txn.code != 0 && attempt < ATTEMPT_ALL_SPACE; attempt++)
         txn = try_commit(committer, attempt, build, arg);

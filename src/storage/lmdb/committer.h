@@ -17,14 +17,15 @@
  * retry adds the next of these remedies. */
 enum attempt {
     ATTEMPT_FIRST,
-    /* The store cuts large rows into parts of at most one page, so that no row needs adjacent free
-     * pages. */
+    /* The store cuts large rows into parts of at most one page.  LMDB needs consecutive free pages
+     * for a larger row, and the file may have only scattered ones. */
     ATTEMPT_SINGLE_PAGES,
-    /* The transaction may also use the pages that the previous commit freed, and the last 16 MiB of
-     * the disk. */
+    /* The committer first makes the pages that the previous commit freed reusable.  The file may
+     * also grow into the 16 MiB of disk space that are otherwise left free (DISK_RESERVE_BYTES). */
     ATTEMPT_ALL_SPACE,
-    /* The pages that the transaction frees are added to LMDB's free list only in later commits,
-     * because storing one long list of them would itself need adjacent free pages. */
+    /* The commit does not add the pages that it frees to LMDB's free list.  LMDB would store all
+     * their numbers in one large row, which needs adjacent free pages.  Later commits add those
+     * pages instead, a few hundred at a time. */
     ATTEMPT_FREE_LATER,
 };
 
@@ -44,31 +45,34 @@ struct committer {
     size_t n_unlisted;
 };
 
-/* A callback that makes a transaction's changes in `txn`.  It is called again each time the commit
- * is retried.  Normally it returns the total size of the pages in use after the changes.
+/* A callback that makes a transaction's changes in `txn`.  It is called again for each retry.
  *
- * It may return 0 instead.  The transaction is then allowed to use the end of the file's allocated
- * space, which is reserved for transactions that free space. */
+ * The file keeps some space in reserve, so that a full store can still free space.  An ordinary
+ * transaction must leave that reserve alone.  Its callback returns the total size of the pages in
+ * use after the changes, from which the committer checks that the reserve remains.  To let the
+ * transaction use the reserve, return 0. */
 typedef uint64_t committer_build_fn(void *arg, struct lmdb_txn *txn, enum attempt attempt);
 
-/* Attaches the committer to `env`.  `used_bytes` is the size of the pages in use in `env`.  Zero
- * `*committer` before the first call.  Do not zero it when attaching it again, to a file that
- * replaces the previous one. */
+/* Attaches the committer to `env`.  `used_bytes` is the size of the pages in use in `env`.
+ *
+ * Zero `*committer` before the first call only.  If the store's file is later replaced, call this
+ * again with the new `env`. */
 void committer_attach(struct committer *committer, const char *name, MDB_env *env,
                       uint64_t used_bytes);
 void committer_fini(struct committer *committer);
 
-/* Builds a transaction with `build` and commits it.  If it fails for lack of space, it is retried
- * with each later value of enum attempt, starting from `first`.  Returns true once the transaction
- * is durable.  Returns false, with nothing changed, if there is no space for it now.  Any other
- * failure ends the process. */
+/* Builds a transaction with `build` and commits it.  If space is lacking, the function builds the
+ * transaction again with further remedies (enum attempt).  `first` is the attempt to begin with.
+ *
+ * Returns true once the transaction is durable.  Returns false, with nothing changed, if there is
+ * no space for it now.  Any other failure ends the process. */
 MUST_CHECK bool committer_write(struct committer *committer, enum attempt first,
                                 committer_build_fn *build, void *arg);
 /* Lets LMDB reuse the pages that the last write freed.  LMDB reuses freed pages only after a
  * further commit, so this function commits an empty transaction if necessary. */
 void committer_release_pages(struct committer *committer);
-/* Call when the writer thread is idle.  Clears the reader slots of dead processes, and allocates
- * the blocks that the event loop has requested. */
+/* Call when the writer thread is idle.  Clears the LMDB reader slots of dead processes, and
+ * allocates the disk space that the event loop has asked for with allocation_request. */
 void committer_maintain(struct committer *committer);
 
 /* A store's statistics.  Only the writer thread updates them, and the event loop reads them. */

@@ -29,9 +29,9 @@
 #include <unistd.h>
 
 enum {
-    /* The ballast is a file that reserves disk space for commits, and is resized in steps.  Its
-     * minimum size is one step plus this much, so that deletes can still be written when the disk
-     * is full. */
+    /* On a copy-on-write file system, even a delete needs new disk blocks.  The ballast file keeps
+     * this much space in reserve, so that deletes still work on a full disk.  This amount is added
+     * to `step_bytes` to give the ballast's minimum size. */
     BALLAST_FOR_DELETES_BYTES = DISK_RESERVE_BYTES / 4,
     RETRY_MS = 1000, /* The pause before asking again for blocks that the file system refused. */
 };
@@ -167,11 +167,13 @@ static void return_free_pages(struct copy_on_write *blocks, MDB_env *env)
 static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
     enum {
-        /* Normally the threshold is a quarter of the free space, not counting
+        /* On a disk with ample space, the threshold is 1/4 of the free space beyond
          * DISK_RESERVE_BYTES. */
         AMPLE_DISK_DIVISOR = 4,
         SHORT_DISK_DIVISOR =
-            16, /* On a nearly full disk, the threshold is 1/16 of the free space, up to 1 MiB. */
+            /* On a nearly full disk, `bytes` need only exceed 1/16 of the free space, or 1 MiB if
+             * that is less. */
+        16,
     };
     uint64_t free_bytes = assumed_free_bytes(unclaimed_bytes(env));
     uint64_t on_ample_disk = excess(free_bytes, DISK_RESERVE_BYTES) / AMPLE_DISK_DIVISOR;
@@ -185,9 +187,10 @@ static void return_free_pages_if_due(struct copy_on_write *blocks, MDB_env *env)
         return_free_pages(blocks, env);
 }
 
-/* Making free pages returnable takes a commit, and that commit itself frees a few more pages.  On a
- * full disk, each such commit would then trigger another.  To prevent that, ignore any amount below
- * header_margin. */
+/* If this function returns true, the caller makes an extra commit, because LMDB releases freed
+ * pages only after a further commit.  But the extra commit frees a few pages of its own.  On a full
+ * disk even those few are worth returning to the file system, so the commits would never end.  To
+ * prevent that, small amounts (below header_margin) do not count. */
 bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env *env)
 {
     return blocks->unreturned_bytes >= header_margin(blocks) &&
@@ -220,9 +223,10 @@ bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t byt
     uint64_t wanted_before = blocks->wanted_bytes;
     blocks->wanted_bytes = MAX(wanted_before, bytes);
     resize_ballast(blocks, env);
-    /* The ballast is the file that reserves spare disk space.  If it could not grow to `bytes`,
-     * lower its target size again.  Otherwise the ballast would take any disk space that is freed
-     * later, even when no write needs that space any more. */
+    /* The ballast is the file that reserves spare disk space.  On a full disk it may have stopped
+     * short of `bytes`.  If its target size (`wanted_bytes`) stayed that high, the ballast would
+     * take any space that is freed later, even when no write needs it.  So raise the target only to
+     * the size that the ballast has reached (`spare_bytes`). */
     blocks->wanted_bytes = MAX(wanted_before, blocks->spare_bytes);
     return_free_pages_if_due(blocks, env);
     return blocks->spare_bytes >= bytes;
@@ -250,9 +254,9 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
 {
     bool has_failed = code != 0;
     note_refusal(blocks, code);
-    /* The failed write may have allocated disk blocks for free pages whose blocks were already
-     * returned to the file system.  So forget what was returned, to make return_free_pages punch
-     * holes for all free pages again. */
+    /* return_free_pages punches holes in the data file where pages are free.  The failed write may
+     * have filled some of those holes again.  Reset `returned_before`, or return_free_pages would
+     * assume that the holes still exist, and do nothing. */
     if (has_failed)
         blocks->returned_before = 0;
     return_free_pages(blocks, env);
@@ -266,9 +270,9 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
         return false;
     if (missing > 0)
         shrink_ballast(blocks, env, ballast - missing);
-    /* This second call to return_free_pages is only for the syncfs that it does.  Otherwise the
-     * next copy_on_write_begin_write would not see the blocks that were just released as free
-     * space. */
+    /* The file system may not yet report the blocks released from the ballast as free, so the next
+     * copy_on_write_begin_write could still find too little space.  A syncfs updates the reported
+     * free space, and return_free_pages is called here only to do that syncfs. */
     if (!has_failed)
         return_free_pages(blocks, env);
     publish_ballast(blocks, env);
@@ -282,12 +286,12 @@ void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_
     blocks->unreturned_bytes += freed_bytes;
     return_free_pages_if_due(blocks, env);
 
-    /* Adjust the ballast, the filler file that reserves disk space.  While the disk has plenty of
-     * free space, the ballast keeps its size.  Once the free space nears DISK_RESERVE_BYTES, the
-     * ballast shrinks by as much as the data has grown.
+    /* The ballast is a filler file that reserves disk space.  If it kept its size while the data
+     * grows, the free space would fall below DISK_RESERVE_BYTES.  So on a nearly full disk, shrink
+     * the ballast by up to `grown_bytes`.
      *
-     * The shrinking begins DATA_FILE_STEP_BYTES above that reserve.  The log and the state share
-     * the disk, and this margin lets the other of the two stores still allocate space. */
+     * Aim for DATA_FILE_STEP_BYTES of free space beyond the reserve.  The log and the state share
+     * the disk, and the other store needs that much for its next allocation. */
     uint64_t free_bytes = assumed_free_bytes(disk_free_bytes(env));
     uint64_t deficit = excess(DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES, free_bytes);
     blocks->wanted_bytes = excess(blocks->wanted_bytes, MIN(grown_bytes, deficit));
@@ -302,9 +306,10 @@ bool copy_on_write_wait_for_lock_page(const char *file)
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
     const char *path = dirname(copy);
-    /* Create the ballast, a file that only reserves disk space.  Even an empty ballast is useful:
-     * when the store is next opened, the file's presence tells it to reserve space as on a
-     * copy-on-write file system. */
+    /* The ballast is a file that only reserves disk space.  It may not exist yet, because this
+     * fault can be the first sign that the file system copies on write.  Create the ballast even if
+     * it has to stay empty.  When the store is next opened, it sees the file, and knows that it is
+     * on such a file system. */
     int code = ballast_create(path);
     if (code != 0 && !lmdb_is_disk_full(code))
         return false;

@@ -40,8 +40,8 @@ struct copy_on_write {
     /* The size of the ballast (the file that reserves spare disk blocks), capped at `wanted_bytes`.
      * The event loop reads this field. */
     atomic_uint_fast64_t spare_bytes;
-    /* The errno of the last attempt to allocate disk blocks, or 0.  The event loop reads this
-     * field. */
+    /* The errno with which the last attempt to allocate disk blocks failed, or 0 if it did not
+     * fail.  The event loop reads this field. */
     atomic_int refusal;
 
     /* The total size of the disk blocks that were allocated or freed since the last syncfs.  The
@@ -56,9 +56,11 @@ struct copy_on_write {
 };
 
 /* Sets up the ballast, a separate file that reserves disk space, and creates that file if it is
- * missing.  If the data file has blocks preallocated beyond its end, frees them and grows the
- * ballast by the same amount.  `is_small` is true on a witness (a voter without data), which writes
- * only a few pages. */
+ * missing.  Blocks that are preallocated beyond the end of the data file guarantee nothing on this
+ * file system.  So the function frees them, and grows the ballast by the same amount.
+ *
+ * Pass true for `is_small` on a witness (a voter without data).  The ballast then reserves no space
+ * for applying deletes. */
 void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
                          bool is_small);
 
@@ -77,9 +79,12 @@ void copy_on_write_end_write(void);
  * `code` is the errno with which the write failed, or 0 if copy_on_write_begin_write refused it. */
 bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes, int code);
 
-/* Call after a commit that added `grown_bytes` to the pages in use, and freed `freed_bytes` of
- * pages.  Grows the ballast, the file that holds spare disk space, back to its wanted size.  If the
- * disk is getting full, also returns the data file's free pages to the file system. */
+/* Call after each commit.  `grown_bytes` is how much the pages in use have grown, and `freed_bytes`
+ * is the size of the pages that the commit has freed.
+ *
+ * The function refills the ballast, the file that holds spare disk space.  If the disk is getting
+ * full, it makes the ballast smaller instead, and returns the data file's free pages to the file
+ * system. */
 void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_t grown_bytes,
                              uint64_t freed_bytes);
 

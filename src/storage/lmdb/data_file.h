@@ -12,8 +12,8 @@ enum { DATA_FILE_STEP_BYTES = 1024 * 1024 };
 struct data_file {
     int fd; /* The descriptor belongs to LMDB, and must not be closed. */
     uint64_t length;
-    /* The size of the disk blocks that the file has.  It is more than `length` if blocks are
-     * allocated beyond the end, and less if the file has holes. */
+    /* The disk space that the file occupies.  It is more than `length` if blocks are allocated
+     * beyond the end, and less if the file has holes. */
     uint64_t block_bytes;
 };
 

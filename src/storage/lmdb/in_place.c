@@ -21,7 +21,8 @@ static int allocate(int fd, uint64_t from, uint64_t to)
 {
     if (fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from)) == 0)
         return 0;
-    if (errno == EINTR) /* The blocks are not there, so the caller must try again later. */
+    /* Returning 0 would claim that the blocks exist.  ENOSPC makes the caller retry later. */
+    if (errno == EINTR)
         return ENOSPC;
     return lmdb_is_disk_full(errno) ? errno : 0;
 }
@@ -30,8 +31,8 @@ void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
 {
     struct data_file file = data_file_of(env);
     /* Work out how many bytes are already allocated for the file's data.  `block_bytes` is slightly
-     * too high, because it includes the file system's metadata for the file.  Space is allocated in
-     * multiples of `step_bytes`, so rounding down removes the metadata. */
+     * too high, because it includes the file system's metadata for the file.  We always allocate
+     * multiples of `step_bytes`, so rounding down to such a multiple removes the metadata. */
     uint64_t owned = MAX(file.length, file.block_bytes / step_bytes * step_bytes);
     /* If the data file was created by copying, it may be sparse.  This allocation fills the
      * holes. */
@@ -61,9 +62,9 @@ void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, u
         blocks->owned_bytes = end;
 }
 
-/* Preallocation is ineffective if the file has fewer blocks than fallocate claimed to give it.  A
- * file system without a size limit, such as ramfs, is an exception: it ignores fallocate too, but
- * it is never full. */
+/* Returns true if the file has fewer blocks than we have preallocated, which means that fallocate
+ * has no effect here.  That is harmless on a file system without a size limit, such as ramfs, which
+ * is never full.  So the result is false if the file system reports a total size of 0. */
 bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env)
 {
     struct data_file file = data_file_of(env);
@@ -79,8 +80,9 @@ int in_place_prepare(int fd, uint64_t bytes)
         return errno;
     if (excess(end, (uint64_t)file.st_blocks * DEV_BSIZE) > disk_size_of(fd).free_bytes)
         return ENOSPC;
-    /* Allocate in pieces of `step` bytes.  btrfs can free an allocation only as a whole, so it
-     * could never free part of a single large one. */
+    /* Allocate in pieces of `step` bytes.  btrfs frees the blocks of one fallocate call only all
+     * together.  After a single large call, the store could not give just the unused part of the
+     * file back to the file system. */
     int code = 0;
     for (uint64_t at = 0; code == 0 && at < end; at += step)
         code = allocate(fd, at, at + step);

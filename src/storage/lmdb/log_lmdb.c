@@ -46,9 +46,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Once the log entries in an LMDB transaction reach this size, no further write jobs are added to
- * it.  The size is far below the 131,071 dirty pages at which LMDB would begin to write pages
- * before the commit. */
+/* Several write jobs share one LMDB transaction, until their log entries reach this size.  In a
+ * much larger transaction, LMDB would begin to write pages before the commit.  That happens at
+ * 131,071 dirty pages, which is 512 MiB with pages of 4 KiB. */
 enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
 
 struct bounds {
@@ -62,7 +62,6 @@ struct bounds {
 
 /* A request to defragment the log's file. */
 struct rewrite {
-    /* Links the request into the writer thread's queue of jobs. */
     struct job_link link;
     bool pending;
     enum err err;
@@ -169,13 +168,13 @@ static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
     return err;
 }
 
-/* Replaces the log's files with a defragmented copy.  On success, `env` still reads the old file,
- * and must not be written again.  On error, nothing has changed.
+/* Replaces the log with a defragmented copy.  On success, `env` still reads the old file, and must
+ * not be written again.  On error, nothing has changed.
  *
- * The copy gets a new lock file, because `env` stays open for a moment and still uses the old one.
- * A tool may open the log between the two renames, and must never get the new lock file with the
- * old data file.  LMDB opens the lock file first, so renaming the data file first rules that
- * out. */
+ * Both data.mdb and lock.mdb are replaced, because the old lock file is in use until `env` is
+ * closed.  A tool may open the log between these two renames, and must not get the new lock.mdb
+ * with the old data.mdb.  So data.mdb is replaced first.  LMDB opens lock.mdb first, so a tool that
+ * gets the new lock.mdb also gets the new data.mdb. */
 static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
                             enum shortage *shortage)
 {
@@ -313,8 +312,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
     struct log_lmdb *log = group->log;
     log->bounds = group->before;
     log->single_pages = attempt >= ATTEMPT_SINGLE_PAGES;
-    /* The attempts before ATTEMPT_ALL_SPACE found no space for the whole group of jobs.  So from
-     * that attempt on, write only the group's first job. */
+    /* If `attempt` has reached ATTEMPT_ALL_SPACE, earlier attempts have failed for lack of space.
+     * Write only the group's first job then, because one job may fit where the whole group does
+     * not. */
     bool alone = attempt >= ATTEMPT_ALL_SPACE;
     group->entries = group->bytes = 0;
     group->end = group->first;
@@ -327,9 +327,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
-    /* Return the size of the pages in use, or 0 to let this transaction use the spare pages that
-     * the file keeps for emergencies.  Only a transaction that appends no entries may use them, so
-     * that a node with a full log can still vote and compact. */
+    /* The file keeps some spare pages so that a node with a full log can still vote and compact.
+     * Returning 0 lets the transaction use those pages.  A transaction that appends entries must
+     * not use them, so it returns the size of the pages in use. */
     return group->entries > 0 ? group->used : 0;
 }
 

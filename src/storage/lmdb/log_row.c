@@ -275,9 +275,11 @@ static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, r
 /* Replaces `row`, which was just read, by a row with only its entries `first` to `last`.  The kept
  * entries must be at the row's beginning or at its end.
  *
- * The new row is stored as several LMDB values (parts) that each fit into one page, because a full
- * log may have no adjacent free pages.  All parts in the log are numbered consecutively.  Returns
- * the number that the first part of the next row must have (log_row.number). */
+ * A value larger than a page needs adjacent free pages, which a full log may not have.  So the new
+ * row is split into LMDB values of at most one page each, called parts.
+ *
+ * Every part in the log has a sequence number, so that a lost part can be detected.  Returns the
+ * sequence number that follows the new row's last part. */
 static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
                     raft_index last)
 {
@@ -291,10 +293,12 @@ static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_
     struct blob *kept = blob_copy(row.records);
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
-    /* A row is stored as one or more parts, and all parts in the log must be numbered consecutively
-     * (log_row.h).  If the row keeps its last entries, the new parts' numbers must end just before
-     * the next row's.  If it keeps its first entries, they must begin just after the previous
-     * row's. */
+    /* Number the new row's parts so that no gap arises between them and the row that stays next to
+     * them in the log (log_row.h).  For example, if the old row had the parts 10..12, and the new
+     * row needs two parts:
+     *
+     *   `keeps_end` is true     the new parts are 11..12, and `next` is 13
+     *   `keeps_end` is false    the new parts are 10..11, and `next` is 12 */
     bool keeps_end = last == row.last;
     uint32_t next = row.number + (keeps_end ? row.parts : parts_left(&writer));
     delete_rows(txn, dbi, row.last, row.last);

@@ -48,9 +48,10 @@ struct log_row {
     struct slice records; /* The encoded entries, each preceded by its size in 4 bytes. */
 };
 
-/* Encodes in `out` the LMDB key for a part of the row whose last entry is `index`, and returns the
- * key.  To find the row that holds any entry `index`, search for the first key at or after
- * log_key(index, 0). */
+/* Builds an LMDB key of the log in `out`, and returns it.  `index` is the index of the row's last
+ * entry.  `part` is LOG_PART_LAST for the row's last part, and counts down for its earlier parts.
+ *
+ * To find the row that holds entry 7, for example, seek the first key at or after log_key(7, 0). */
 struct slice log_key(raft_index index, unsigned part, unsigned char out[LOG_KEY_SIZE]);
 /* Returns the entry index in an LMDB key of the log, or 0 if the key has the wrong size. */
 raft_index log_key_index(struct slice key);
@@ -87,7 +88,8 @@ struct slice log_row_take(struct log_row *row);
 void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const struct log_job *job,
                      bool single_pages);
 /* Deletes the entries from the beginning of the log up to the index `last`.  An LMDB row can hold
- * several entries.  Rows that are deleted entirely are not read. */
+ * several entries.  If `last` is in the middle of a row, that row is read and rewritten with its
+ * remaining entries.  All earlier rows are deleted without being read. */
 void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
 /* Deletes the entries from `first` to `last`.  `last` must be the log's last index.  Returns the
  * sequence number to pass as `*number` to the next log_rows_append. */

@@ -10,10 +10,10 @@
  *                    A efgh +       -> B = SHA-256(A, "efgh")             a link
  *                    B i            -> table, "abcdefghi", value          a leaf
  *
- * In this file, "link" and "leaf" mean these two kinds of rows, and not LMDB's pages.  A link holds
- * an id (A, B), with which the LMDB keys of its children begin.  It exists only while it has
- * children.  A link's key is its segment plus a marker byte (+).  So it sorts directly after that
- * segment, where the keys that continue the segment belong.
+ * In this file, "link" and "leaf" mean these two kinds of rows, and not LMDB's pages.  A link is
+ * like a directory: the link "abcd +" stands for all longer keys that begin with "abcd".  The rows
+ * for those keys begin with the link's id, A.  The + is a marker byte, which makes the link sort
+ * directly after the key "abcd".  A link is deleted when no key is left under it.
  *
  * A cursor follows the links.  A get computes the ids itself, and reads only the leaf.  A leaf
  * repeats the whole key, so that readers get the key in one piece without a copy.
@@ -47,14 +47,13 @@ _Static_assert(STATE_KEY_MAX <= UINT16_MAX && STATE_TABLES <= UINT8_MAX, "a leaf
 
 /* ---- Encoding and decoding rows */
 
-/* A long key is split into segments of KEY_SEGMENT_SIZE bytes, each with its own LMDB row.  The
- * LMDB key of each row after the first begins with an id, which identifies all the segments before
- * it.  This function computes the id that follows `segment`:
+/* Computes `id` = SHA-256(parent, segment).
  *
- *   id = SHA-256(parent, segment)
+ * A long key is split into segments of KEY_SEGMENT_SIZE bytes, each with its own LMDB row.  In a
+ * row's LMDB key, an id stands for all earlier segments.  For a key with the segments s1, s2, s3:
  *
- * `parent` is the id that precedes `segment`.  For a key's first segment, `parent` is the number of
- * the table. */
+ *   id1 = SHA-256(number of the table, s1)     begins the LMDB key of s2
+ *   id2 = SHA-256(id1, s2)                     begins the LMDB key of s3 */
 static void derive_id(struct slice parent, const void *segment, unsigned char id[ID_SIZE])
 {
     SHA256_CTX context;
@@ -241,9 +240,9 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     unsigned char *out = lmdb_txn_insert(txn, dbi, row, size, is_last, &old);
     if (txn->code != 0)
         return;
-    /* A NULL `out` means that the key already exists.  Build the new value in a buffer instead of
-     * overwriting the old value.  The old value may be the id of a record in the database `parts`,
-     * and is then still needed to delete that record. */
+    /* A NULL `out` means that the row already exists.  Do not overwrite it yet: if its old value
+     * was large, the row holds the id that delete_parts needs below.  Build the new value in a
+     * buffer instead. */
     if (out == NULL)
         out = replacement;
     if (is_whole && header > 0) {
@@ -404,17 +403,18 @@ static void move_to(struct table_cursor *cursor, struct position *at, struct sli
         move(cursor, at, MDB_PREV);
 }
 
-/* Long keys are cut into segments, and stored as a tree with one level per segment.  Returns true
- * if a move of the cursor has gone past the children of its current parent in that tree.  `at` is
- * the position after the move. */
+/* Long keys are cut into segments, and stored as a tree with one level per segment.  The cursor
+ * visits the children of one parent in that tree.  Returns true if it has run out of children: the
+ * move that led to `at` found no row, or a row with another parent. */
 static bool has_left_level(const struct table_cursor *cursor, const struct position *at)
 {
     return at->code == MDB_NOTFOUND || (at->code == 0 && !is_child(at->key, parent_id(cursor)));
 }
 
-/* Descends one level in the tree of long keys, which has one level for each segment of a key.  `at`
- * must be on an inner row of the tree (a link), which becomes the cursor's parent.  The caller must
- * then move the cursor to one of that row's children. */
+/* A long key is cut into segments, which form a path through a tree.  This function descends one
+ * level in that tree.  `at` must be on a link, which is a row that has children.  The function
+ * pushes that row onto `cursor->links`.  The caller must then move the cursor to one of the
+ * children. */
 static int enter_link(struct table_cursor *cursor, const struct position *at)
 {
     if (cursor->depth == KEY_SEGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
@@ -445,17 +445,17 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
         at->code = MDB_CORRUPTED;
 }
 
-/* Moves the cursor up one level in the tree of long keys.  Call this when the cursor has passed all
- * children of a parent row.  The cursor lands on the row after the parent, or on the row before the
- * parent if `backward` is true. */
+/* A long key is stored as a path of segments, so the rows form a tree (see the top of this file).
+ * Call this when the cursor has passed all children of a parent row.  It moves the cursor up one
+ * level, to the row after the parent, or to the row before the parent if `backward` is true. */
 static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     cursor->depth--;
     at->key = cursor->links[cursor->depth].key;
     at->code = 0;
-    /* The cursor has just gone up one segment of a long key, and must stand on the parent row.
-     * Depth 0 has its own LMDB cursor, which has stayed on that row.  All greater depths share one
-     * LMDB cursor, which must be moved back. */
+    /* Put the LMDB cursor on the parent row, and then step past that row.  At depth 0 the first
+     * step is unnecessary: that depth has an LMDB cursor of its own, which never left the parent.
+     * All other depths share one LMDB cursor, which has moved on to the children. */
     if (cursor->depth > 0)
         move(cursor, at, MDB_SET);
     if (at->code == 0)
@@ -591,11 +591,12 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
     return true;
 }
 
-/* Decodes a large value that was just read from the database `parts`.
+/* Decodes the large value in `check->parts.record` into `out`.  Returns false if it is malformed.
  *
- * Exactly one row must refer to each large value.  To verify that, the scan adds the checksum of
- * every referring row to `check->balance`.  This function computes the checksum that this value's
- * referring row should have, and subtracts it.  So the balance ends at 0 in an intact file. */
+ * A large value is stored in the database `parts`, and its key's row holds only the value's id.
+ * long_keys_check_row adds the checksum of each such row to `check->balance`.  This function works
+ * out from the value what that row must look like, and subtracts the row's checksum.  The two
+ * cancel out if each large value has exactly one row that points to it. */
 static bool check_record(struct long_keys_check *check, struct table_row *out)
 {
     struct path path;

@@ -6,9 +6,10 @@
  * function that returns int returns 0 or LMDB's error code.
  *
  * The results point into LMDB's map, and stay valid until the transaction ends.  The exception is a
- * large value, which is returned as a copy.  A large value is split into parts (parts.h), and its
- * table holds only an id that refers to them.  If the parts are damaged, the result's `stored` may
- * hold just that id, and value_load then rejects it. */
+ * large value.  It is stored in parts (parts.h), and its row in the table holds only an id that
+ * refers to the parts.  A read joins the parts and returns a copy.  If the parts are damaged, the
+ * read may return the id in place of the value.  The caller notices that when value_load verifies
+ * the value's checksum. */
 #ifndef STORAGE_LMDB_LONG_KEYS_H
 #define STORAGE_LMDB_LONG_KEYS_H
 
@@ -56,11 +57,13 @@ struct table_cursor {
     /* The current key, and its value with the checksum.  Both are valid after a seek or a step has
      * returned 0. */
     struct slice key, stored;
-    /* A large value is stored in parts, which the cursor copies into one heap buffer.  These are
-     * the buffers of the last two large values, newest first.  Each may be NULL. */
+    /* A large value is stored in parts, which the cursor copies into one heap buffer.  The caller
+     * may still use the previous row after a step, so the cursor keeps the last two buffers, newest
+     * first.  Each may be NULL. */
     struct blob *copies[2];
-    /* The caller may set this after opening the cursor.  The reads of large values then share one
-     * LMDB cursor, so that consecutive values need no search. */
+    /* An LMDB cursor for reading the parts of large values, which the caller may supply after
+     * opening this cursor.  It keeps its position from one value to the next, which saves a search.
+     * If NULL, each large value is read with a new LMDB cursor. */
     struct parts_reader *parts;
 
     /* The remaining fields are private to long_keys.c. */
@@ -71,8 +74,8 @@ struct table_cursor {
     /* A long key is cut into segments, and each segment takes one LMDB row.  This is the number of
      * segments of the current key minus one, so it is 0 for a short key. */
     size_t depth;
-    /* The rows that the cursor has followed to reach the current key, one for each segment except
-     * the last.  `key` is the row's LMDB key. */
+    /* The cursor finds a long key by looking up one row for each segment.  This array holds those
+     * rows for the current key, except the last one.  `key` is the row's LMDB key. */
     struct {
         MDB_val key;
         /* The id that this segment's row holds.  The LMDB keys of the rows for the next segment
@@ -81,9 +84,10 @@ struct table_cursor {
     } links[KEY_SEGMENTS_MAX - 1];
 };
 
-/* Opens a cursor on the LMDB database `table`.  `dbis` holds the handles of the state's databases,
- * including the two that store long keys and the parts of large values.  To open a cursor on the
- * Raft log, which lacks those two databases, set their handles to 0. */
+/* Opens a cursor on the LMDB database `table`.  `dbis` is the array of the state's database
+ * handles.  The cursor needs two of them: those for long keys and for the parts of large values.
+ * The Raft log has no such databases, so for a cursor on the log, pass an array in which those two
+ * handles are 0. */
 int table_cursor_open(struct table_cursor *cursor, MDB_txn *txn, MDB_dbi table,
                       const MDB_dbi *dbis);
 void table_cursor_close(struct table_cursor *cursor);
@@ -108,9 +112,9 @@ int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint
 /* ---- Verifying the rows of a file that cannot be trusted */
 
 struct long_keys_check {
-    /* The rows of long keys and large values refer to each other by id.  To detect a broken
-     * reference, the check adds each id that is referred to, and subtracts each id that has rows.
-     * In an intact file, the sum ends at 0. */
+    /* Detects broken references.  The rows of long keys and large values refer to other rows by id.
+     * For each reference, the check adds a number derived from the id.  When it meets the rows with
+     * that id, it subtracts the same number.  In an intact file, the sum ends at 0. */
     uint64_t balance;
     struct parts_joiner parts;
     unsigned char last_id[KEY_PREFIX_ID_SIZE];

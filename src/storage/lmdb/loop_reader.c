@@ -1,8 +1,9 @@
-/* loop_reader.c - the writer thread begins LMDB read transactions and lends them to the event loop.
- * This file rotates three such transactions.
+/* loop_reader.c - lends LMDB read transactions to the event loop.  Beginning a transaction can
+ * block on the disk, so the writer thread does that on the loop's behalf.
  *
- * One transaction reads the latest commit, and the event loop may still be using a second, older
- * one.  That always leaves a third, which the writer thread can renew after the next commit.
+ * There are three transactions, which are reused.  One reads the latest commit.  The event loop may
+ * still be using a second, older one.  So the third is always free for the writer thread to renew
+ * after the next commit.
  *
  * A mutex protects the handover.  It is never held during a call to LMDB, so the event loop never
  * waits for the disk when it takes the mutex. */

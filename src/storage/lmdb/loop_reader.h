@@ -4,8 +4,10 @@
  * To begin or end a read transaction, LMDB writes to its reader table, which is a mapped file.
  * That write blocks while the file system is frozen, or while a hung disk is writing the page.  The
  * event loop must not block.  So the writer thread begins a read transaction after each commit, and
- * the event loop only borrows it.  Keeping the transaction open holds back no free pages, because
- * it always reads the latest commit. */
+ * the event loop only borrows it.
+ *
+ * A read transaction is thus always open.  But each commit replaces it with a new one, so it does
+ * not grow old and keep LMDB from reusing free pages. */
 #ifndef STORAGE_LMDB_LOOP_READER_H
 #define STORAGE_LMDB_LOOP_READER_H
 

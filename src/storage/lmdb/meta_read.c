@@ -155,8 +155,9 @@ enum err meta_read(const char *path, const char *name, struct meta_put *rows, si
         err = verify_with_advice(txn, meta, name, message);
     for (size_t i = 0; err == OK && i < n; i++) {
         enum err ignored = meta_get_row(txn, meta, rows[i].key, rows[i].text);
-        /* An error means that the row is absent, or that the file has another format.  In both
-         * cases rows[i].text keeps the caller's default. */
+        /* Damage has been ruled out above.  So an error means that the row is absent, or that the
+         * file is in a format whose rows this program cannot read.  In both cases rows[i].text
+         * keeps the caller's default. */
         (void)ignored;
     }
     if (txn != NULL)

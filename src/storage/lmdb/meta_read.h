@@ -14,12 +14,11 @@
 MUST_CHECK enum err meta_get_row(MDB_txn *txn, MDB_dbi meta, const char *key,
                                  char out[META_TEXT_MAX]);
 
-/* Verifies that all rows of `meta` match their checksums, and that no row has been lost.  If the
- * check passes, the caller can be sure that an absent row was never written.  `format` is
- * LOG_FORMAT or STATE_FORMAT.
+/* Checks the table `meta` for damaged or lost rows, so that the caller can take an absent row as
+ * never written.  Returns ERR_CORRUPT if it finds damage, and describes the damage in `message`.
  *
- * Returns ERR_CORRUPT if a row is damaged, and names the row in `message`.  Returns OK for a file
- * that has another format or belongs to another program, so that the caller can refuse the file
+ * `format` is the expected format, LOG_FORMAT or STATE_FORMAT.  A file in another format, or from
+ * another program, gives OK without being verified.  The caller must refuse such a file itself,
  * with a better message. */
 MUST_CHECK enum err meta_verify(MDB_txn *txn, MDB_dbi meta, const char *format, char *message);
 

@@ -18,10 +18,12 @@
 
 /* The state of a search for the oldest read transaction. */
 struct readers {
-    /* If `env` is not NULL, the search ignores the event loop's own read transactions on `env`. */
+    /* If not NULL, the search ignores the read transactions that the event loop has in this LMDB
+     * environment. */
     MDB_env *env;
     size_t oldest; /* The id of the oldest read transaction found so far, or 0 if none was found. */
-    /* The process that holds the transaction `oldest`, by its id in LMDB's reader table. */
+    /* The process that holds the transaction `oldest`.  This is the id under which the process
+     * appears in LMDB's reader table, not its real pid. */
     long oldest_id;
 };
 
@@ -48,9 +50,10 @@ size_t pinned_pages_oldest_read(MDB_env *env)
 /* Sets `out->pinned_by` to the pid of the process that has `id` in LMDB's reader table.  That
  * process pins free pages: its read transaction keeps LMDB from reusing them.
  *
- * A process in another container has no pid in our namespace, so the low-space alarm cannot name
- * it.  For such a process, this function logs an early warning, as soon as half of the unused space
- * is pinned. */
+ * When space runs out, the node uses `pinned_by` to tell the operator which process to stop.  A
+ * process in another container has no pid here, so `pinned_by` is 0 and the operator would not be
+ * told.  This function therefore warns about such a process itself, once it pins half of the unused
+ * space. */
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
@@ -86,9 +89,9 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
                      lmdb_path(env));
         pinned->logged = false;
     }
-    /* Count the freed pages that LMDB cannot reuse because of the oldest read transaction.  While
-     * that transaction is open, the free-list rows for those pages do not change.  So count only
-     * the rows that were added since the last call. */
+    /* LMDB cannot reuse the pages that were freed since the oldest read transaction began.
+     * `pinned->pages` is a running total of those pages, so add only the pages freed since the last
+     * call. */
     if (readers.oldest != 0) {
         pinned->pages += lmdb_count_freed(loop_reader_begin(env), &pinned->counted);
         loop_reader_end(env);

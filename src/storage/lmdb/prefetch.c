@@ -75,9 +75,10 @@ static bool request_page(struct prefetcher *prefetcher, struct state_env *env, u
 /* A large value is stored in pieces in the database `parts`.  Prefetches the uncached pages of the
  * value `id`, and returns true if there were any.
  *
- * To find a piece's address, LMDB reads the leaf page that points to the piece, but not the piece's
- * own page.  This function checks only that the value's first leaf page is cached.  So it may block
- * on the disk if the value's pieces continue in another leaf. */
+ * The cursor below finds the pieces by reading the B-tree's leaf pages, and would block on a leaf
+ * that is not cached.  So if the first leaf is not cached, the function prefetches only that leaf.
+ * Further leaves are not checked, so the function can still block if the value's pieces span
+ * several leaves. */
 static bool request_parts(struct prefetcher *prefetcher, struct state_env *env, MDB_txn *txn,
                           struct slice id)
 {

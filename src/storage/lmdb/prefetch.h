@@ -12,9 +12,9 @@
 
 #include <lmdb.h>
 
-/* Loads pages of the state into the page cache before they are read.  The event loop's prefetcher
- * has `store` and `wake` set, and loads the pages on a helper thread.  Other threads use a zeroed
- * struct, for which prefetch_row calls posix_fadvise directly. */
+/* Loads pages of the state into the page cache before they are read.  The event loop fills in
+ * `store` and `wake`, and a helper thread then loads the pages for it.  Any other thread leaves the
+ * struct zeroed, and prefetch_row then calls posix_fadvise on that thread. */
 struct prefetcher {
     /* The store whose counters `pages_requested` and `pages_fetched` this prefetcher updates. */
     struct state_store *store;

@@ -266,9 +266,10 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
     raft_index last = log_key_index(slice_of_val(key));
     struct readonly_entry entry = { last, slice_of_val(value), ERR_CORRUPT, { 0 } };
     struct log_row row;
-    /* A row of the log may span several LMDB values, and this callback runs for each of them.  If a
-     * row is malformed, the code below reports it and moves `visit->first` past it.  This check
-     * then skips the remaining values of that row. */
+    /* Skip the rest of a malformed row, so that the row is reported only once.  A row may span
+     * several LMDB values, and this callback runs for each of them.  All of those values have the
+     * same `last`, the index of the row's last entry.  Reporting a malformed row sets
+     * `visit->first` to `last` + 1. */
     if (last != 0 && last < visit->first)
         return true;
     if (visit->joiner.missing == 0)

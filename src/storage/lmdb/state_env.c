@@ -1,5 +1,6 @@
-/* state_env.c - opens the state's environment with its databases, and counts references to it.  An
- * environment that a snapshot has replaced stays open for as long as a thread still reads it. */
+/* state_env.c - opens the state's LMDB environment with its databases, and counts references to it.
+ * Installing a snapshot switches the state to a new environment.  The old environment stays open
+ * for as long as a thread still reads it. */
 #include "state_env.h"
 
 #include "../lmdb_internals/reader_table.h"

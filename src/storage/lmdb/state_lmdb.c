@@ -46,10 +46,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* An LMDB transaction that writes at least this many bytes is flushed to disk in small steps, so
- * that it does not delay writes to the Raft log.  The same threshold has a second use: if a
- * transaction shrinks the state by at least this many bytes, the freed pages are made reusable at
- * once. */
+/* The size from which a transaction counts as large.  If a transaction writes this much, it is
+ * flushed to disk in small steps, so that it does not delay writes to the Raft log.  If a
+ * transaction shrinks the state by this much, the freed pages are made reusable right away, before
+ * a long read can start and pin them. */
 enum { LARGE_FLUSH_BYTES = 1024 * 1024 };
 
 struct install {
@@ -163,14 +163,15 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
     uint64_t lmdb_own_bytes = lmdb_txn_used_bytes(txn, NULL, 0);
     flush->revisions_bytes = lmdb_txn_used_bytes(txn, appended, 2) - lmdb_own_bytes;
-    /* Estimate how many bytes this commit writes: the growth of the pages in use, plus the pages
-     * that it frees, because each freed page is replaced by a newly written one. */
+    /* Flush a large commit in small steps, so that it does not delay writes to the Raft log.  LMDB
+     * changes a page by writing a copy and freeing the original.  So the commit writes about
+     * `freed` bytes, plus the growth of the pages in use. */
     uint64_t freed = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
-    /* Normally, return the size of the pages in use.  If the transaction has not increased that
-     * size, return 0 instead.  0 tells the committer that the transaction may use the spare pages
-     * that the file keeps for emergencies. */
+    /* The end of the file is reserved for transactions that free space.  If this transaction has
+     * not increased the pages in use, return 0, which lets it use that reserve.  Otherwise return
+     * the size of the pages in use (see committer_build_fn). */
     return flush->used > flush->used_before ? flush->used : 0;
 }
 
@@ -329,8 +330,9 @@ static enum err state_read_begin(struct state_store *store)
     return begin_reading(store);
 }
 
-/* Keeps `copy`, a heap copy of a large row, until the current read ends or the store's `release`
- * function frees it.  Takes over the caller's reference to `copy`. */
+/* Keeps `copy`, a heap copy of a large row, so that the reader's pointers into it stay valid.
+ * Takes over the caller's reference.  state_release drops that reference, at the latest when the
+ * store's `read_end` is called. */
 static void keep_copy(struct state_lmdb *state, struct blob *copy)
 {
     if (state->base.copies == state->copies_capacity) {
@@ -378,10 +380,10 @@ static void print_key(struct slice key, char *out, size_t size)
 
 /* Verifies the checksum at the end of `stored`, and sets *value to the bytes before the checksum.
  *
- * Also records how long the read waited for the disk, for which page_waits_note needs the row's
- * address in LMDB's memory map.  A large row is stored in parts and joined in a heap buffer, so it
- * has no such address.  `copy` is the latest of those buffers, or NULL.  If `stored` points into
- * `copy`, the address of the row's first part is used instead. */
+ * Also records how long the read waited for the disk.  page_waits_note needs an address in LMDB's
+ * memory map, and `stored` normally is one.  But a large row is stored in parts, which the caller
+ * has joined in the heap buffer `copy`.  If `stored` points into `copy`, the address of the row's
+ * first part is used instead.  `copy` may be NULL. */
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, const struct blob *copy, struct slice *value)
 {
@@ -561,10 +563,12 @@ static enum err state_step(struct state_cursor *cursor, bool backward, struct sl
     return finish(cursor, code, found_key, value);
 }
 
-/* Implements state_store_ops.skip, which moves the cursor forward by up to *steps rows in order to
- * count them.  It stops early after any wait for the disk.  It also stops at a key longer than
- * KEY_SEGMENT_SIZE, because skipping a long key takes more processor time than the caller has
- * budgeted for one row. */
+/* Implements state_store_ops.skip: moves the cursor forward by up to *steps rows, and sets *steps
+ * to the number of rows skipped.
+ *
+ * The caller budgets only a little time for each row, so the function stops early when rows get
+ * expensive.  It stops after any wait for the disk, and before any key longer than
+ * KEY_SEGMENT_SIZE. */
 static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint64_t *steps,
                            struct slice *found_key)
 {
@@ -598,8 +602,8 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
     state->base.waited_us += waited_us;
     bool verifies = *steps > 0 && !parts_is_id(stored);
     enum err err = verifies ? load(state, cursor->table, key, stored, NULL, &unused) : OK;
-    /* The loop above may have stepped one row past the last row to skip.  Move the cursor back to
-     * that last row, whose key is `key`. */
+    /* If `is_past` is set, the loop went one step too far: it reached the bound, a long key or the
+     * end of the table.  Move the cursor back to the row `key`. */
     if (err == OK && is_past && (code == 0 || code == MDB_NOTFOUND))
         code = code == 0 ? table_cursor_step(at, true) : table_cursor_seek(at, key, false);
     if (code == MDB_NOTFOUND || (code == 0 && !slice_equal(at->key, key)))

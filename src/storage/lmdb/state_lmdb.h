@@ -15,8 +15,8 @@ struct state_env;
  * on the event loop's thread. */
 struct state_env *state_lmdb_env(struct state_store *store);
 
-/* Returns a view of `env`: a state store that supports only reading and closing.  The view may be
- * used on any thread, but only on one.
+/* Returns a view of `env`: a state store that supports only reading and closing.  All calls on the
+ * view must come from one thread, which need not be the event loop's.
  *
  * The view begins no transaction of its own.  It reads through the transaction that was last passed
  * to state_lmdb_view_set.  The databases `env->dbis` must be open in that transaction.  The view

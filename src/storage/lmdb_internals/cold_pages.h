@@ -1,8 +1,9 @@
-/* cold_pages.h - finds the pages that a search in LMDB will need, without reading them.
+/* cold_pages.h - tells which leaf page an LMDB lookup will read, and whether that page is cold,
+ * without touching the page.  A page is cold if it is not in the page cache, so that reading it
+ * would wait for the disk.
  *
- * A page is cold if it is not in the page cache, so that reading it would wait for the disk.  These
- * functions only give hints.  If the tree is damaged, or the file's page size is not the system's,
- * they report no cold page. */
+ * The results are only hints.  If the tree is damaged, or the file's page size is not the system's,
+ * these functions report no cold page. */
 #ifndef STORAGE_LMDB_INTERNALS_COLD_PAGES_H
 #define STORAGE_LMDB_INTERNALS_COLD_PAGES_H
 

@@ -27,9 +27,10 @@ void lmdb_private_add_freed(MDB_txn *txn, size_t page);
  * between the file's current last page and the end of the map.  Returns the previous limit. */
 size_t lmdb_private_limit_pages(MDB_env *env, size_t pages);
 
-/* Corrects the error `code` of the LMDB call that has just returned.  If a full disk accepts only
- * part of a write, LMDB returns EIO although errno is not EIO.  This function returns ENOSPC in
- * that case, and otherwise `code`. */
+/* LMDB reports a partial write to a full disk as EIO, like a real I/O error.  The two can be told
+ * apart, because only a real I/O error also sets errno to EIO.  Returns ENOSPC for such a partial
+ * write, and otherwise `code`.  Call this right after the LMDB call that returned `code`, before
+ * errno changes. */
 int lmdb_private_correct_error(int code);
 
 #endif

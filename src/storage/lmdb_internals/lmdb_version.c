@@ -1,6 +1,6 @@
-/* lmdb_version.c - detects that the LMDB library or a data file is of an unexpected LMDB version.
- * LMDB itself only reports such a file as invalid, so without this check a node would treat the
- * file as damaged and replace it. */
+/* lmdb_version.c - checks that the LMDB library and the data files have the LMDB version that we
+ * expect.  LMDB reports a file from another version merely as invalid.  Without this check, a node
+ * would take that file for damaged, and replace it. */
 #include "lmdb_version.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"

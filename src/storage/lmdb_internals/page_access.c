@@ -21,9 +21,9 @@ uint32_t page_capacity(uint32_t page_size)
     return page_size - PAGE_HEADER_SIZE;
 }
 
-/* This function finds the leaf page that holds `key` by rounding the key's address down to a page
- * boundary.  That works only if the file's page size equals the system's, which may not be so for a
- * file from another machine. */
+/* `key` points into LMDB's memory map, so rounding its address down to a system page gives the
+ * start of its leaf page.  That works only if the file's page size equals the system's.  A file
+ * from another machine may have another page size, and the function then returns 0. */
 uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last)
 {
     size_t page_size = (size_t)getpagesize(), left;
@@ -68,8 +68,8 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n)
 /* ---- The list of free pages */
 
 /* The data file may end before the last page that LMDB has allocated.  That is harmless if all the
- * missing pages are in LMDB's free list.  count_free uses this struct to count how many of them
- * are. */
+ * missing pages are free.  count_free uses this struct to count the missing pages that are in
+ * LMDB's free list. */
 struct missing {
     MDB_env *env;
     MDB_txn *txn;

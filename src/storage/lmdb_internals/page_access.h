@@ -21,14 +21,17 @@ uint64_t lmdb_used_bytes(MDB_txn *txn, const MDB_dbi *dbis, size_t n);
 /* Returns LMDB_TRUNCATED if pages that are in use lie beyond the end of the data file.  Otherwise
  * returns 0, or another error code of LMDB. */
 int lmdb_check_length(MDB_env *env);
-/* Returns the number of pages in LMDB's free list that were freed after the transaction with the id
- * *last.  Then sets *last to the id of the newest transaction that freed any of them.  `txn` must
- * be read-only. */
+/* Counts the pages on LMDB's free list that were freed by transactions with an id above *last.
+ * Advances *last to the newest of those transactions, so that the next call counts only pages freed
+ * since.  `txn` must be read-only. */
 uint64_t lmdb_count_freed(MDB_txn *txn, size_t *last);
-/* Returns disk blocks to the file system by punching holes into the data file `fd`.  The holes
- * cover the pages freed by transactions before `oldest`, and any space after the last page.  The
- * result is the size of the other free pages, which readers may still need.  `txn` must be a read
- * transaction on the latest commit, and no write transaction may be open. */
+/* Gives disk blocks back to the file system, by punching holes into the data file `fd`.  `oldest`
+ * is the id of the oldest open read transaction.  The holes cover the pages that were freed before
+ * that transaction, and any space after the last page.
+ *
+ * Pages that were freed later keep their blocks, because readers may still need them.  Returns the
+ * size of those pages in bytes.  `txn` must be a read transaction on the latest commit, and no
+ * write transaction may be open. */
 uint64_t lmdb_punch_free_pages(MDB_txn *txn, size_t oldest, int fd);
 
 #endif

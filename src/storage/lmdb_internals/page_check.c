@@ -24,8 +24,8 @@
 
 enum {
     DEPTH_MAX = 30, /* This limits the recursion.  LMDB itself supports trees of depth 32. */
-    /* LMDB stores MDB_NOSUBDIR in the flags of the free list, if the file was created with that
-     * option. */
+    /* The value of MDB_NOSUBDIR.  If a file was created with that option, LMDB sets this bit in the
+     * flags of the free-list database.  The bit is therefore no sign of damage. */
     NOSUBDIR = 0x4000,
 };
 
@@ -143,8 +143,9 @@ static int compare(const struct walk *walk, const struct key *a, const unsigned 
     return slice_compare(slice_of(a->bytes, a->size), slice_of(b, size));
 }
 
-/* Checks that `key` is in order after the previous key visited in the tree, and remembers `key` for
- * the next check. */
+/* Checks that the keys of a tree are visited in ascending order, and remembers `key` for the next
+ * call.  `branch` is true if `key` comes from a branch page.  Two keys in a row may be equal only
+ * if the first is from a branch page, because the first key of its subtree may repeat it. */
 static bool next_key(struct walk *walk, const unsigned char *key, size_t size, bool branch)
 {
     if (size == 0 || ((walk->recorded.flags & MDB_INTEGERKEY) && size != sizeof(uint64_t)))
@@ -161,8 +162,10 @@ static bool next_key(struct walk *walk, const unsigned char *key, size_t size, b
 /* ---- Checking values */
 
 /* Reads a value from the overflow pages that begin at page `first`.  Returns a buffer that the
- * caller must free, or NULL if the pages are damaged.  Surplus pages do not count as damage: a
- * value can have them if it replaced a larger value in the same transaction. */
+ * caller must free, or NULL if the pages are damaged.
+ *
+ * A value may occupy more pages than its size needs, and that is not damage.  LMDB keeps all the
+ * pages when a smaller value replaces a larger one in the same transaction. */
 static void *read_overflow_value(struct walk *walk, uint64_t first, size_t size)
 {
     struct check *check = walk->check;

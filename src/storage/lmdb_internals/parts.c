@@ -30,9 +30,8 @@ enum {
     /* An LMDB node (one key and value in a page) has a header and a key.  It also takes 2 bytes for
      * its offset in the page, and up to 1 byte of padding. */
     PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3,
-    /* If the rest of a record would fill a page except for at most 1/SMALL_PARTS_PER_PAGE of it,
-     * that rest gets a page of its own.  A shorter rest is stored in small parts that share leaf
-     * pages. */
+    /* If the remaining bytes of a record fill at least 7/8 of a page, the next part gets a page of
+     * its own.  Otherwise the remaining bytes are cut into small parts that share leaf pages. */
     SMALL_PARTS_PER_PAGE = 8,
 };
 
@@ -55,20 +54,21 @@ static bool is_in_leaf(struct slice key, struct slice part)
 
 /* Returns the size of the record's next part, given that `remaining` bytes of the record are left.
  *
- * A large part gets a page of its own.  Small parts share leaf pages, and each is sized to fill the
- * rest of the last leaf page, so that few parts are needed.
+ * If those bytes fill at least 7/8 of a page, the part gets a page of its own.  Otherwise the part
+ * is appended to the database's last leaf page, and is cut to fit the space that is left there.
  *
- * `leaf_used` is our estimate of the bytes used in the last leaf page, because LMDB does not report
- * that number.  It is 0 (unknown) until the transaction has started a new leaf page.  While it is
- * 0, a small part takes at most an eighth of a page. */
+ * `leaf_used` is our estimate of the bytes used in that leaf page, because LMDB does not report the
+ * number.  It is 0 (unknown) until the transaction has started a new leaf page.  While it is 0, a
+ * part in a leaf page takes at most an eighth of the page. */
 static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 {
     size_t capacity = page_size - PAGE_HEADER_SIZE;
     size_t eighth = capacity / SMALL_PARTS_PER_PAGE;
     if (remaining >= capacity - eighth)
         return MIN(remaining, capacity);
-    /* Keep the part, together with its key and header, within half a page.  Otherwise LMDB would
-     * move it to an overflow page. */
+    /* This is a small part, which must stay in a leaf page.  LMDB would move it to an overflow page
+     * if it took more than half a page, counting its key and header.  If we do not know how full
+     * the leaf page is (`leaf_used` is 0), we allow only an eighth of a page. */
     size_t node_max = leaf_used == 0 ? eighth : capacity / 2;
     bool leaf_has_space = leaf_used + 2 * PART_OVERHEAD < capacity;
     if (leaf_has_space)
@@ -201,8 +201,8 @@ static bool move(MDB_cursor *cursor, const void *id, MDB_cursor_op op, MDB_val *
 }
 
 /* Asks the kernel to read ahead the overflow pages of the record `id`, with one request for each
- * run of adjacent pages.  Finding those pages with the cursor does not wait for them to be read,
- * because LMDB computes a value's address without touching the value. */
+ * run of adjacent pages.  The loop does not block on reading those pages itself: it needs only
+ * their addresses, which LMDB's cursor returns without touching the pages. */
 static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *readahead)
 {
     MDB_val key, part;

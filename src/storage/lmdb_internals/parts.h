@@ -33,13 +33,13 @@ void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t
                  unsigned char id[PARTS_ID_SIZE]);
 void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 
-/* Finds the few records that deletes have left stranded in half-empty leaf pages, so that the
- * caller can move them.  Call it after deleting the record `id`, which held a row of the history
- * (TABLE_REVISIONS).
+/* Finds records that are left alone between two deleted ones.  Such records keep a mostly empty
+ * leaf page in use, unless the caller moves them.  For example, if this transaction has deleted
+ * record 10 and now deletes record 13, the function finds 11 and 12.
  *
- * The function looks at the records between `id` and the record that this transaction deleted
- * before it.  It stores their ids in `out` and returns their number.  It returns 0 if there are
- * more than PARTS_STRANDED_MAX such records, or if any of them has a page of its own. */
+ * Call this after deleting the record `id`, which held a row of TABLE_REVISIONS.  Stores the ids of
+ * the records in `out`, and returns their number.  Returns 0 if more than PARTS_STRANDED_MAX
+ * records lie in between, or if one of them has a page of its own. */
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 

@@ -1,9 +1,12 @@
-/* readahead.c - replaces the kernel's readahead for an LMDB environment by explicit prefetching.
- * It turns the kernel's readahead off, like MDB_NORDAHEAD but for an environment that is already
- * open, and requests pages shortly before they are needed.
+/* readahead.c - turns off the kernel's readahead for an LMDB environment, and instead requests
+ * pages shortly before they are needed.  Unlike MDB_NORDAHEAD, this works on an environment that is
+ * already open.
  *
- * A table's leaf pages are scattered over the file, so a scan finds the next leaves through the
- * branch pages.  The calls of madvise are only hints, so their errors are ignored. */
+ * A table's leaf pages are scattered over the file, so prefetching the adjacent pages would not
+ * help a scan.  Instead, the scan looks up its next leaves in their parent branch page, and
+ * requests those.
+ *
+ * The calls of madvise are only hints, so their errors are ignored. */
 #include "readahead.h"
 
 #include "../lmdb/lmdb_env.h"
@@ -26,7 +29,8 @@ enum {
     /* A series of single-row lookups is treated as a sequential scan once it has read this many
      * pages in order. */
     SCAN_PAGES_MIN = 4,
-    /* A cursor prefetches this many B-tree leaf pages for each leaf that it has already passed. */
+    /* The further a cursor has scanned, the further it reads ahead.  After passing n B-tree leaf
+     * pages, it prefetches up to n * LEAVES_AHEAD_PER_LEAF leaves ahead of its position. */
     LEAVES_AHEAD_PER_LEAF = 4,
     SCAN_LEAVES_MAX = 64,
 };
@@ -102,7 +106,8 @@ void readahead_row(struct readahead *scan, struct slice row)
     scan->requested = to;
 }
 
-/* Requests leaves[from] up to leaves[to - 1].  Adjacent pages are combined into one request. */
+/* Asks the kernel to prefetch the pages at the addresses leaves[from] to leaves[to - 1].  Adjacent
+ * pages are combined into one request. */
 static void request_leaves(const uintptr_t *leaves, unsigned from, unsigned to)
 {
     for (unsigned i = from; i < to; i++) {

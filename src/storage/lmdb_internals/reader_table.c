@@ -57,9 +57,9 @@ int lmdb_env_create(MDB_env **out)
 void lmdb_env_close(MDB_env *env)
 {
     int fd = -1;
-    /* If the data file has been unlinked, closing its last descriptor would free all of its disk
-     * blocks at once.  So keep a duplicate descriptor, through which files_close_paced frees the
-     * blocks gradually. */
+    /* If the data file has been unlinked, mdb_env_close would free all of its blocks at once.  For
+     * a large file, that stalls every fsync on the file system for seconds.  So keep the file open
+     * through a duplicate descriptor, and let files_close_paced free the blocks gradually. */
     if (mdb_env_get_fd(env, &fd) == 0)
         fd = fcntl(fd, F_DUPFD_CLOEXEC, 0);
     loop_reader_detach(env);

@@ -25,13 +25,12 @@ enum {
     /* The bytes that LMDB adds to each row (a "node" in its terms): the node's header, a 2-byte
      * offset in the page, and a byte of padding. */
     NODE_OVERHEAD = NODE_HEADER_SIZE + 3,
-    /* When rows are appended to a table, LMDB leaves an unused gap at the end of each page.  The
-     * estimate of a row's disk usage includes a share of that gap, which is assumed to have this
-     * size. */
+    /* When rows are appended to a table, LMDB leaves an unused gap at the end of each page.  We
+     * assume a gap of this size, and spread its cost over the rows of the page. */
     SHARED_GAP_BYTES = 240,
-    /* A row of TABLE_REVISIONS has two optional fields: a lease id, and a link to the key's
-     * previous change.  Together they take this many bytes.  Callers always include both in the row
-     * size that they pass, so that size may be too high by this much. */
+    /* The combined size of the two optional fields in a row of TABLE_REVISIONS: a lease id, and a
+     * link to the key's previous change.  Callers count both fields even for a row that lacks them.
+     * A row can therefore be this much smaller than its caller says. */
     OPTIONAL_BYTES = 20,
 };
 
@@ -39,9 +38,9 @@ enum {
  * of the branch pages. */
 static uint64_t with_branches(uint64_t bytes, size_t key_size)
 {
-    /* Each leaf page needs one key in a branch page.  Branch pages may be only half full, and they
-     * need parent pages of their own.  All levels together take at most BRANCH_FACTOR times the
-     * size of a key for each leaf page, even with the longest keys. */
+    /* Each leaf page needs one entry, with a key, in a branch page.  But branch pages may be only
+     * half full, and they need parent pages of their own.  BRANCH_FACTOR allows for both, even with
+     * the longest keys. */
     enum { BRANCH_FACTOR = 4 };
     uint64_t branch_bytes_per_page = BRANCH_FACTOR * (NODE_OVERHEAD + key_size);
     return bytes + howmany(bytes * branch_bytes_per_page, PAGE_BYTES);
@@ -50,10 +49,10 @@ static uint64_t with_branches(uint64_t bytes, size_t key_size)
 /* Returns the worst-case disk usage (the "charge") of a row that is appended at the end of its
  * table.
  *
- * When rows are appended, LMDB fills a page until the next row does not fit, which leaves a gap at
- * the end of the page.  The calculation assumes a gap of SHARED_GAP_BYTES in each page, and spreads
- * its cost over the page's rows.  A row that is larger than SHARED_GAP_BYTES can cause a larger
- * gap, so that row is also charged the bytes by which it is larger. */
+ * LMDB fills a page until the next row does not fit, so the end of each page stays empty.  That gap
+ * is smaller than the row that did not fit.  All rows of a page share the cost of a gap of
+ * SHARED_GAP_BYTES.  A larger row can cause a larger gap, so it also pays the difference: its own
+ * size minus SHARED_GAP_BYTES. */
 static uint64_t appended(size_t key_size, size_t value_size)
 {
     uint64_t node = NODE_OVERHEAD + key_size + value_size;
@@ -62,12 +61,13 @@ static uint64_t appended(size_t key_size, size_t value_size)
     return with_branches(howmany(with_own_gap * PAGE_BYTES, filled_per_page), key_size);
 }
 
-/* Returns the charge (the most bytes that the file can grow by) for a row that is inserted between
- * other rows.
+/* Returns the most bytes that a row can add to the file (its "charge"), if the row is inserted
+ * between other rows.
  *
- * Insertions split pages, so assume that the row ends up in the emptiest page that a split can
- * leave.  That page is one row short of half full, but has at least one row.  The page's size is
- * divided among its rows. */
+ * Insertions split pages, which leaves the pages partly empty, and each row is charged a share of
+ * the empty space.  In the worst case, a split leaves a page with half a page of rows, less one
+ * row.  So a small row costs about twice its size.  A large row may end up alone, and then costs a
+ * whole page. */
 static uint64_t inserted(size_t key_size, size_t value_size)
 {
     uint32_t node = (uint32_t)(NODE_OVERHEAD + key_size + value_size);
@@ -82,9 +82,9 @@ static uint64_t in_parts(uint64_t size)
 {
     enum {
         PAGES_DIVISOR = 64, /* Page headers and keys add at most 1/64 to the record's size. */
-        /* The remainder (the part of the record that does not fill whole pages) is stored in small
-         * rows.  These take at most 1/5 more space than the remainder itself, because each row has
-         * a key, and 1/8 of each page may stay empty. */
+        /* The remainder is the part of the record that does not fill whole pages.  It is stored in
+         * small rows.  Their keys and the unused space in their pages add at most 1/5 to the
+         * remainder's size. */
         REMAINDER_DIVISOR = 5,
         LAST_PART_BYTES = 32, /* The last row needs its key and header, however short it is. */
     };
@@ -99,9 +99,10 @@ uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_
     bool is_long = key_size > KEY_SEGMENT_SIZE;
     uint64_t for_links = 0;
     if (is_long) {
-        /* A long key is split into segments, with one row each (long_keys.h).  Every row but the
-         * last is a link to the next segment.  The last row's key is the last segment, and its
-         * value holds both the whole key and the real value. */
+        /* A long key is split into segments, and each segment is the key of one LMDB row
+         * (long_keys.h).  All rows but the last only link to the next row; `for_links` is their
+         * charge.  The last row's value is the whole record, with the full key and the value.  The
+         * code after this block charges for that last row. */
         size_t links = (key_size - 1) / KEY_SEGMENT_SIZE;
         for_links = links * inserted(KEY_PREFIX_ID_SIZE + KEY_SEGMENT_SIZE + 1, KEY_PREFIX_ID_SIZE);
         key_size = KEY_PREFIX_ID_SIZE + key_size - links * KEY_SEGMENT_SIZE;

@@ -74,9 +74,9 @@ struct memory_disk {
     raft_id vote;
     struct meta_put *meta;
     uint32_t n_meta;
-    /* Records, for tests, what the last installation of a snapshot erased.  `last` is the entry at
-     * which the log ended before the installation.  `aside` says whether the node asked to keep a
-     * copy of the erased log entries, or also of the old state. */
+    /* Lets tests see what the last installation of a snapshot erased.  `last` was the log's last
+     * entry before the installation.  `aside` says what the node asked the store to keep a copy of:
+     * nothing, the log entries, or the log entries and the old state. */
     struct {
         struct raft_position last;
         struct set_aside aside;

@@ -22,7 +22,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The received bytes of a snapshot survive a simulated crash in whole blocks of this size. */
+/* This store pretends to sync an incoming snapshot after every SYNC_EVERY bytes.  A simulated crash
+ * loses the bytes received since the last sync. */
 enum { SYNC_EVERY = 4096 };
 
 struct memory_outgoing {

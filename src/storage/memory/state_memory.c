@@ -33,8 +33,8 @@ struct state_memory {
 
     /* True from the call of `install` until `drain` reports that the snapshot is installed. */
     bool installing;
-    /* True once the snapshot has replaced the disk's tables.  Until the next `drain`, reads still
-     * see the tables in `old`. */
+    /* True once the snapshot's tables are on the simulated disk.  The previous tables are kept in
+     * `old`, and reads use them until the next `drain`. */
     bool installed;
     state_installed_fn *install_done;
     void *install_arg;

@@ -44,10 +44,10 @@ static enum err open_stream(struct snapshot_file *file, struct verifier *verifie
     file->store = stream_view_new();
     state_stream_read(&reader, verifier, add_row, file);
     enum err err = row_decoder_feed(&reader.decoder, slice_of(file->map, size));
-    /* The last 32 bytes were left out above, on the assumption that they are the SHA-256 that
-     * etcd's Snapshot method appends.  If the rows have not reached their end marker, the file is
-     * instead truncated, and those bytes are data.  Decode them too, so that the error reports the
-     * right position. */
+    /* A backup from etcd's Snapshot method ends with a 32-byte SHA-256.  If the file's size
+     * suggested such a hash, the last 32 bytes have not been decoded.  But a truncated file can
+     * have that size by chance, and then the decoder has not seen the end marker.  In that case
+     * decode the 32 bytes too, so that the error says correctly where the file is cut off. */
     if (err == OK && size < file->map_bytes && !reader.decoder.ended)
         err = row_decoder_feed(&reader.decoder, slice_of((char *)file->map + size, ETCD_HASH_SIZE));
     err = state_stream_end(&reader, err);

@@ -83,9 +83,10 @@ static enum err replay_piece(void *arg, struct slice piece, const struct stream_
 {
     struct incoming *in = arg;
     if (first == NULL && in->size > 0 && !in->progress.verified) {
-        /* This piece is the stream's trailer.  Resuming a transfer encodes the rows received so far
-         * again, and the encoder always adds a trailer after the last row.  Skip it, because the
-         * sender may have more rows to send. */
+        /* This piece is a trailer: it has no rows, and is not the header at offset 0.  The encoder
+         * adds a trailer after the rows that we have received so far, even if the snapshot is
+         * incomplete.  Keep that trailer from the decoder, which must go on to accept the sender's
+         * remaining rows. */
         return OK;
     }
     in->size += piece.size;
@@ -120,12 +121,14 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     return err == OK && in->size <= job->info.size;
 }
 
-/* Frees disk space for the incoming snapshot by discarding the node's current state.  Does so only
- * if the job allows it and the snapshot would then fit.  Returns false if the state is kept.
+/* Discards the node's current state, so that the incoming snapshot fits on the disk after a
+ * restart.  Returns false, and keeps the state, if the job forbids discarding it or the snapshot
+ * would still not fit.
  *
- * The state's data file is renamed instead of deleted.  A rename is atomic and needs no disk space.
- * The new name also tells the next startup that the state was discarded rather than damaged.  This
- * process still reads the file, so its blocks are freed only at the next startup. */
+ * The state's data file is only renamed here, and the next startup frees its blocks.  Deleting the
+ * file now would free nothing, because this process still reads it.  A rename is atomic and needs
+ * no disk space.  The new name also tells the next startup that the state was discarded rather than
+ * damaged. */
 static bool discard_state(const struct incoming *in, const struct snapshot_job *job,
                           uint64_t needed, uint64_t map)
 {

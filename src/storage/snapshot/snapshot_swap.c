@@ -2,11 +2,12 @@
  * state or the new one, and the log store says which one is valid.
  *
  * Before the swap, a transaction on the log store writes the snapshot's "<index> <term>" to the
- * `meta` row `install`.  The same transaction removes log entries that the old state would need.
- * Once it has committed, the node can no longer go back to the old state.
+ * `meta` row `install`.  The same transaction drops the log entries that the snapshot replaces.
+ * Without those entries the old state could never catch up, so there is no way back after that
+ * commit.
  *
- * So if a node starts and finds its state's applied index below the index in `install`, it must
- * complete the swap. */
+ * A node may therefore start and find its state's applied index below the index in `install`.  It
+ * must then complete the swap. */
 #include "snapshot_swap.h"
 
 #include "../crash_point.h"

@@ -13,17 +13,19 @@
 /* While a node fetches a replacement for its damaged state, it runs on an empty state in this
  * directory. */
 #define EMPTY_STATE_DIRECTORY "state.empty"
-/* A node may have writes that an incoming snapshot lacks.  It then keeps its old data for the
- * operator, and collects that data in this folder: first the log entries, and then the old
- * state. */
+/* Installing a snapshot replaces the node's data, which may hold the only copy of some writes.  In
+ * that case the node saves its old log entries, and then its old state, in this folder for the
+ * operator.  The folder is renamed once it holds both. */
 #define SETTING_ASIDE_DIRECTORY "set-aside.new"
 #define CHECK_FILE "CHECK" /* If this file exists, the next start verifies the log and the state. */
 #define SPOOL_FILE "snapshot.spool"
 
 /* Installs the incoming snapshot in the data directory `path`: renames `state` to `state.old`, and
- * then renames the snapshot to `state`.  The directory is flushed after each step.  If the folder
- * `set-aside.new` exists, the old state is kept in that folder.  Calling this again finishes an
- * interrupted swap.  Returns 0 or an errno. */
+ * then renames the snapshot to `state`.  The directory is flushed after each step.  Calling this
+ * again finishes an interrupted swap.  Returns 0 or an errno.
+ *
+ * If the folder `set-aside.new` exists, the old data must be kept for the operator.  The function
+ * then also moves `state.old` into that folder, and gives the folder its final name. */
 int swap_in(const char *path);
 /* Removes the old state that swap_in has left behind.  Also removes the leftovers of a repair: the
  * folder `state.empty` and the file CHECK.  Call this only if the current state is intact.  Returns

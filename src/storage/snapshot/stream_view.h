@@ -8,9 +8,9 @@
 struct stream_row;
 
 struct state_store *stream_view_new(void);
-/* Adds the next row of the backup file to the store `view`.  The store keeps pointers to the row's
- * bytes instead of copying them, so the row must point into the mapped file.  The row decoder
- * returns rows that do so if it is fed the whole file in one call. */
+/* Adds the next row of the backup file to the store `view`.  The store does not copy the row's
+ * bytes, so the row must point into the mapped file.  To get such rows, feed the whole file to the
+ * row decoder in one call. */
 enum err stream_view_add(void *view, const struct stream_row *row);
 
 #endif

@@ -19,8 +19,9 @@ struct directory_check {
     /* The open log and state.  Each is NULL if its file is missing or cannot be opened. */
     struct readonly *log, *state;
     /* The index and the term of the last entry that the node has dropped from the start of its log.
-     * Read them before `applied`.  A running node advances both, so in the opposite order `base`
-     * could overtake the `applied` that was read, which would look like missing entries. */
+     * Load `base` from disk before loading `applied`.  Otherwise a running node could apply and
+     * drop more entries in between, and doctor would see `base` > `applied` and report missing
+     * entries. */
     uint64_t base, base_term;
     uint64_t applied;   /* The index of the last log entry that the state's file includes. */
     bool applied_known; /* False if the state cannot be read. */

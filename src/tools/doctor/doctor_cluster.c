@@ -156,8 +156,8 @@ bool doctor_read_status(struct holdfast_bytes bytes, uint64_t before_ms, uint64_
     copy_text(json, "cluster_id", out->cluster, sizeof out->cluster);
     char lineage[LINEAGE_TEXT_MAX] = "";
     copy_text(json, "lineage", lineage, sizeof lineage);
-    /* The lineage names the original cluster from which a cluster was restored or recovered.  Any
-     * other cluster reports no lineage, and counts as its own origin. */
+    /* Only a restored or recovered cluster reports a lineage, which names the cluster that its data
+     * first came from.  A cluster without a lineage is its own origin. */
     if (!lineage_parse(lineage, &out->lineage))
         out->lineage = (struct lineage){ .origin = strtoull(out->cluster, NULL, 16) };
     copy_text(json, "newer_cluster_at", out->newer_cluster_at, sizeof out->newer_cluster_at);
@@ -254,8 +254,8 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
 }
 
 /* Reads the list "survivors" from a node's /status, and adds the entries that `cluster` does not
- * have yet.  A survivor is a node that still has an earlier cluster's data, while a new cluster
- * runs at the addresses of its former peers. */
+ * have yet.  If most members lose their disks, they may restart as a new, empty cluster.  The
+ * survivors are the other members, which still have the old data. */
 static void read_survivors(struct holdfast_bytes bytes, struct observed_node *node,
                            struct observed_cluster *cluster)
 {
@@ -386,9 +386,11 @@ static bool is_stable(const struct observed_cluster *cluster)
     return leaders == 1 && cluster->from_leader && doctor_views_agree(cluster);
 }
 
-/* Returns true if the nodes should be queried again before anything is reported.  A broken link
- * between members gets extra attempts: members that have just started must exchange two status
- * reports before their link counts as working. */
+/* Returns true if doctor should query the nodes again before it reports anything.  `samples` is the
+ * number of queries so far.
+ *
+ * Doctor tries more often if a link between members looks broken.  The members may have just
+ * started, and a link counts as working only after they have exchanged two status reports. */
 static bool needs_another_sample(const struct observed_cluster *cluster, int samples)
 {
     bool has_broken_link = strstr(cluster->weaknesses, "the link ") != NULL;

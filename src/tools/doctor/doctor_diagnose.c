@@ -30,9 +30,9 @@
 
 enum { BACKUP_AGE_MAX_HOURS = 48, BACKUP_LAG_MAX_MS = 60 * 1000, HOUR_MS = 3600 * 1000 };
 
-/* Returns true if some node that is still forming the cluster has heard from `member`.  `holdfast
- * doctor` may be unable to contact `member` directly at this stage.  Members announce their HTTP
- * addresses through the log, and a new cluster has no log entries yet. */
+/* Returns true if a node that is still forming the cluster has heard from `member`, which shows
+ * that `member` is running.  `holdfast doctor` may have no way to ask `member` itself: members
+ * publish their HTTP addresses in the log, and a new cluster's log is still empty. */
 static bool is_heard_at_bootstrap(const struct observed_cluster *cluster,
                                   const struct observed_member *member)
 {
@@ -110,11 +110,12 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
 
 /* ---- Choosing the cluster to diagnose, if nodes of several clusters respond */
 
-/* Compares two clusters.  Returns true if `cluster` was restored from a backup, and the other
- * cluster, whose id is `id`, was started empty with the same initial members.
+/* Returns true if `cluster` was restored from a backup, while the cluster with the id `id` was
+ * started on the same members without that backup.
  *
- * The two ids are enough to tell.  The id of a cluster that starts empty is the hash of its initial
- * members' ids, and a restored cluster has a different id. */
+ * A cluster that starts empty takes the hash of its members' ids as its id, and a restored cluster
+ * does not.  So compute that hash for the members of `cluster`, and see which of the two clusters
+ * has it as its id. */
 static bool lacks_backup(const struct observed_cluster *cluster, const char *id)
 {
     raft_id ids[MEMBERS_MAX];
@@ -490,7 +491,7 @@ static void report_foreign_node(struct report *report, const struct observed_clu
         if (successor != NULL && strcmp(cluster->members[i].id, successor->id) == 0)
             join = cluster->members[i].raft_addr;
         if (successor == NULL && is_in_place_of(cluster, node, &cluster->members[i]))
-            return; /* check_member has already reported this node. */
+            return; /* The node runs in place of this member, and check_member has reported that. */
     }
     snprintf(advice, sizeof advice,
              "%s, stop it, move its data directory away, and start it with its flags, but with "
@@ -515,10 +516,10 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
 
 /* ---- Checking the leader and the quorum */
 
-/* Reports a new cluster that is still waiting for its initial members.  In case some members cannot
- * start, the report advises starting one node alone and letting the others join it.  It suggests
- * the running node with the lowest address, because the nodes suggest that same node in their own
- * logs. */
+/* Reports a new cluster that is still waiting for its initial members.  If the missing members
+ * cannot start, the operator can start one node alone and let the others join it.  For that node,
+ * the report picks the reachable data node with the lowest address.  Each node logs the same advice
+ * and picks by the same rule, so the report agrees with the logs. */
 static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
 {
     char advice[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
@@ -651,9 +652,8 @@ static void report_lost_majority(struct report *report, const struct observed_cl
 static void check_quorum(struct report *report, const struct observed_cluster *cluster,
                          bool witness_refuses)
 {
-    /* During a membership change (joint consensus), the cluster also needs a majority of the voters
-     * that will remain after the change.  If no majority of those is reachable, report their counts
-     * instead of the counts for all voters. */
+    /* A membership change (joint consensus) also needs a majority of the voters that stay in the
+     * cluster.  If that majority is not reachable, the report counts only the staying voters. */
     struct votes count = count_votes(cluster, true), staying = count_votes(cluster, false);
     if (staying.reachable < staying.all / 2 + 1)
         count = staying;
@@ -702,7 +702,8 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
         is_blocked_from_leader(cluster, node))
         return; /* The stalled disk or the blocked link has its own finding. */
     if (node != NULL && node->space.known && node->space.largest_snapshot != UINT64_MAX)
-        return; /* doctor_space.c reports that the node has no space for a snapshot. */
+        /* The node has no space for the snapshot that it needs.  doctor_space.c reports that. */
+        return;
     const char *entries = COUNTED(member->lag, "entry");
     if (node != NULL && node->fetching)
         warning(report, name, "", "is fetching a snapshot from the leader");

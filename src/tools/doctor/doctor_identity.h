@@ -11,9 +11,11 @@ bool doctor_in_cluster(const struct observed_cluster *cluster, const struct obse
 /* Returns the responding node that is this cluster's member `id`, or NULL if there is none. */
 const struct observed_node *doctor_node_of(const struct observed_cluster *cluster, const char *id);
 
-/* Returns true if some node rejects the member `id`, because the member now runs on a different
- * data directory than the log records for it.  The rejected member may still respond to `holdfast
- * doctor`, because it keeps running as long as it cannot connect to any other member. */
+/* Returns true if some node rejects the member `id` because the member's data directory has been
+ * replaced.  The cluster's log records which directory each member has.
+ *
+ * Such a member may still be running and answer `holdfast doctor`.  It cannot learn of the
+ * rejection, and stop, until it manages to connect to another member. */
 bool doctor_has_other_directory(const struct observed_cluster *cluster, const char *id);
 
 #endif

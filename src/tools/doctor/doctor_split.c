@@ -120,8 +120,10 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
 /* Reports that the node `old` has discovered a newer cluster, which was recovered or restored from
  * its own cluster.
  *
- * The report suggests running `member remove` in the old cluster, and that command needs a leader.
- * So if possible, the suggested --endpoints names a node of the old cluster that knows a leader. */
+ * The usual advice is to run `member remove` in the old cluster.  That command needs a leader, so
+ * the advice names a node that knows one.  If no such node exists, the old cluster's nodes may have
+ * stopped serving because of the newer cluster, and report_fence reports that instead.  Failing
+ * both, the advice names `old` itself. */
 static void report_old_side(struct report *report, const struct observed_cluster *all,
                             const struct observed_node *old)
 {
@@ -133,9 +135,9 @@ static void report_old_side(struct report *report, const struct observed_cluster
 }
 
 /* Reports a split: an old cluster is still running next to a newer cluster that was recovered or
- * restored from it.  Nodes of both clusters may raise an alarm about the split.  If both do, this
- * function reports the old cluster's alarm, because only the old nodes know that the other cluster
- * is a newer copy. */
+ * restored from it.  Nodes of both clusters may raise an alarm about the split.  The alarm of an
+ * old node is preferred, because it says more: only the old nodes know that the other cluster is a
+ * newer copy. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster)
 {
     const struct observed_node *old = NULL, *new = NULL;

@@ -6,12 +6,12 @@
 #include "doctor_report.h"
 #include "observed_cluster.h"
 
-/* `foreign` is a node that responds, but belongs to a different cluster than the one that doctor is
- * examining.  If the cluster of `foreign` serves clients too, this function reports the split and
+/* Checks for a split: two clusters that both serve clients.  If it finds one, reports it and
  * returns true.
  *
- * If some cluster was recovered or restored from the cluster of `foreign`, `successor` is a node of
- * that newer cluster.  Otherwise it is NULL. */
+ * `foreign` is a node that responds, but belongs to another cluster than the one that doctor is
+ * examining.  A recovery or restore may have made a newer copy of that other cluster.  `successor`
+ * is a node of that copy, or NULL if there is none. */
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *foreign, const struct observed_node *successor);
 
@@ -19,10 +19,11 @@ bool doctor_check_split(struct report *report, const struct observed_cluster *cl
  * that cluster. */
 void doctor_check_split_alarms(struct report *report, const struct observed_cluster *cluster);
 
-/* Checks whether the cluster has no leader and has fenced members.  A fenced member has stopped
- * voting because it found a newer copy of the cluster.  If so, reports this and returns true.  The
- * caller must then not give the usual advice to start a majority, because the fenced members are
- * already running. */
+/* If the cluster has no leader and some of its members are fenced, reports that and returns true.
+ * A member is fenced if it has stopped voting because it found a newer copy of the cluster.
+ *
+ * After a result of true, the caller must not give the usual advice to start a majority of the
+ * members, because the fenced members are already running. */
 bool doctor_check_fenced_cluster(struct report *report, const struct observed_cluster *cluster);
 
 /* Returns true if the node has found that its data differs from the leader's (the alarm

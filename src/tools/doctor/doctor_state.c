@@ -79,10 +79,12 @@ static bool on_key(void *arg, const struct kv_item *item, struct key_lease lease
     return check->damaged_values < check->damaged_changes;
 }
 
-/* Called after damaged rows were found in the history, which holds both current and old values.
- * Reports each key whose current value is damaged.  The key stored in a damaged row cannot be
- * trusted, so this function reads every key and notes which reads fail.  The other damaged rows
- * hold old values, and only their number is reported. */
+/* Reports the damaged rows that were found in the history.  Such a row holds either a key's current
+ * value or an old value.  Damaged current values are reported with their keys, and damaged old
+ * values are only counted.
+ *
+ * A damaged row cannot tell us reliably which key it belongs to.  So this function goes through the
+ * index of keys, and tries to read each key's current value. */
 static void report_damaged_changes(struct state_check *check, struct readonly *state)
 {
     struct walk walk = { .readonly = state, .arg = check };

@@ -209,9 +209,10 @@ static bool sees_survivor_with_data(const struct observed_cluster *cluster)
 /* Looks for a witness that still has its old data directory, although all other members were
  * restored from a backup.
  *
- * The witness cannot notice the restore itself if it was stopped before it had recorded the ids of
- * the members' data directories.  Doctor recognizes the case by a contradiction: the witness has
- * already acknowledged log entries, but the restored members have not formed a cluster yet. */
+ * A witness normally notices a restore, because the members' data directories have new ids.  But a
+ * witness that was stopped before it recorded the old ids has nothing to compare.  Doctor can still
+ * tell: the restored members have not formed a cluster yet, so any log entries that the witness has
+ * acknowledged must be the old cluster's. */
 static bool find_unaware_witness(const struct observed_cluster *cluster, struct survivor *out)
 {
     *out = (struct survivor){ 0 };
@@ -256,9 +257,10 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
             report_displaced_data(report, &situation);
         return true;
     }
-    /* Neither the old nor the new cluster has a leader, which means that a backup was restored on
-     * only some of the nodes.  If doctor can reach a node that still has the old data, its ordinary
-     * checks of the members already explain the situation, so report nothing here. */
+    /* Neither the old nor the new cluster has a leader.  Treat this as an incomplete restore: some
+     * nodes were restored from a backup, and the survivors still have their old data directories.
+     * If doctor has reached a survivor that is not a witness, the ordinary checks of the members
+     * explain the problem.  Otherwise report each survivor here. */
     if (sees_survivor_with_data(cluster))
         return false;
     for (uint32_t i = 0; i < cluster->n_survivors; i++)

@@ -15,9 +15,10 @@ bool doctor_lacks_second_node(const struct observed_cluster *cluster);
  * voter without data) refuses to vote for it.  Returns true if any node was reported. */
 bool doctor_check_refusals(struct report *report, const struct observed_cluster *cluster);
 
-/* Checks a cluster that has a witness (a voter without data).  Reports if new writes have fewer
- * copies than usual, because the witness stands in for a node that is down.  Also warns if the
- * witness adds no safety, because the number of voters with data is odd. */
+/* Checks a cluster that has a witness (a voter without data).  Among other things, it warns in
+ * these cases:
+ *   - The witness is standing in for a node that is down, so new writes have fewer copies.
+ *   - The number of voters with data is odd, so the witness lets no additional voter fail. */
 void doctor_check_witness(struct report *report, const struct observed_cluster *cluster);
 
 #endif

@@ -76,16 +76,16 @@ struct observed_node {
     /* If the node has found a newer copy of its cluster, made by a recover or a restore, this is
      * the Raft address at which that copy runs.  Otherwise it is "". */
     char newer_cluster_at[ADDRESS_MAX + 1];
-    /* If a node of a different cluster counts the observed node as a member of that cluster, this
-     * is the Raft address of that other node.  Otherwise it is "". */
+    /* Another cluster may count the observed node as one of its own members.  This is then the Raft
+     * address of a node in the other cluster, and otherwise "". */
     char other_cluster_at[ADDRESS_MAX + 1];
-    /* True if the node has stopped voting and serving because of the cluster at
-     * `newer_cluster_at`. */
+    /* True if the node has stopped voting and serving, because the newer copy at `newer_cluster_at`
+     * has replaced its cluster. */
     bool is_fenced;
-    /* A new cluster may have formed at the addresses of an earlier cluster's voters.  The remaining
-     * members of the earlier cluster are then called survivors.  `knows_survivors` is true if the
-     * observed node's status lists any survivors.  `is_survivor` is true if the observed node is
-     * one of them. */
+    /* If voters lose their disks, for example, they may start a new cluster at their old addresses.
+     * The members that still have the earlier cluster's data are then called survivors.
+     * `knows_survivors` is true if the observed node's status lists any survivors.  `is_survivor`
+     * is true if the observed node is one of them. */
     bool knows_survivors, is_survivor;
 
     struct raft_position last; /* The term and index of the node's last log entry, or zeros. */
@@ -93,8 +93,9 @@ struct observed_node {
     uint64_t term, applied, keys;
     /* The average duration of a write to the node's log, or 0 or UINT64_MAX if that is unknown. */
     uint64_t log_write_us;
-    /* As measured by the node itself: the round-trip time within which it reaches a majority of the
-     * members, and how far its clock is ahead of that majority's clocks. */
+    /* The node measures both figures itself.  A majority of the voters can answer the node within
+     * `round_trip_us`.  The node's wall clock is at least `clock_ahead_ms` ahead of the clocks of a
+     * majority, or behind them if the figure is negative. */
     double round_trip_us, clock_ahead_ms;
     uint32_t n_unreachable;
     struct observed_link unreachable[MEMBERS_MAX];
@@ -116,10 +117,10 @@ struct observed_node {
     struct observed_space space;
     bool lacks_peer_tls, peer_tls_is_optional;
     struct observed_optional client_tls, auth;
-    /* Before a node installs a snapshot that may lack some of the node's writes, it saves its old
-     * data in an extra folder.  `set_aside_in` is the node's data directory if that contains any
-     * such folder, and otherwise "".  `set_aside_states` is the number of old states that were
-     * saved this way. */
+    /* Installing a snapshot replaces a node's data.  If that might lose writes, the node first
+     * saves its old log entries, and possibly its old state, in folders inside its data directory.
+     * `set_aside_in` is the path of the data directory, or "" if it has no such folders.
+     * `set_aside_states` is the number of saved states. */
     char set_aside_in[512];
     uint64_t set_aside_states;
 
@@ -128,11 +129,11 @@ struct observed_node {
      * have fewer copies than usual.  The field is 0 or UINT64_MAX if writes have all their
      * copies. */
     uint64_t fewer_copies_ms;
-    /* The names of the current leader and of the members that could take over now. */
+    /* The names of the members that are able to be the leader now, including the current leader. */
     char can_lead[256];
-    /* If the witness (a voter without a log) refuses to vote for the observed node because that
-     * node's log lacks writes, these are the names of the unavailable members that may have those
-     * writes. */
+    /* A witness (a voter without a log) refuses to vote for a node whose log lacks writes.  While
+     * it refuses the observed node, this field names the unavailable members that may have the
+     * missing writes. */
     char waits_for[128];
 
     /* `fetching` is true while the node fetches a snapshot, and `receiving` while a large message
@@ -202,9 +203,11 @@ struct observed_cluster {
     /* The number of further voters that may fail without stopping the cluster, whichever voters
      * they are. */
     uint64_t may_fail;
-    char must_not_fail[256]; /* Names each member whose failure alone may stop the cluster. */
-    char weaknesses[512];    /* Describes each unhealthy voter and each broken link. */
-    uint64_t version;        /* The cluster version, or 0 if no node has listed the members. */
+    /* The members that the cluster may not be able to do without, as text such as "db1 or db2".
+     * The failure of any one of them may stop the cluster. */
+    char must_not_fail[256];
+    char weaknesses[512]; /* Describes each unhealthy voter and each broken link. */
+    uint64_t version;     /* The cluster version, or 0 if no node has listed the members. */
     /* The cluster version that a pending upgrade leads to, or UINT64_MAX if none is pending. */
     uint64_t upgrade_to;
     char upgrade_waits_for[256];

@@ -250,8 +250,8 @@ bool accounts_agree(const struct accounts *source, const struct accounts *existi
     for (size_t i = 0; i < existing->n_users; i++) {
         const struct account_user *user = &existing->users[i];
         const struct account_user *original = accounts_find_user(source, user->name);
-        /* The user "root" is allowed to have extra roles, because its role "root" cannot be
-         * revoked. */
+        /* An existing user must have no role that it lacks in `source`.  The user "root" is exempt:
+         * its role "root" cannot be revoked, so the operator could not remove that difference. */
         if (original != NULL && !has_all_roles(original->granted, user->granted) &&
             !auth_name_is_root(slice_text(user->name)))
             agree = complain("the user ", user->name, "exists already, with other roles");

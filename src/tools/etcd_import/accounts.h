@@ -30,9 +30,10 @@ const struct account_user *accounts_find_user(const struct accounts *accounts, c
 /* Returns true if all users and roles are within Holdfast's limits.  Prints each user or role that
  * exceeds a limit. */
 bool accounts_fit(const struct accounts *accounts);
-/* Compares the users and roles that are in both `source`, the accounts to be copied, and
- * `existing`, the accounts already at the destination.  Prints each one that has a right in
- * `existing` but not in `source`.  Returns false if it printed any. */
+/* Checks for name clashes before the accounts in `source` are copied to a server that already has
+ * the accounts in `existing`.  A user or role may be on both sides, but must not have a role or
+ * permission in `existing` that it lacks in `source`.  Prints each user or role that breaks this
+ * rule, and returns true if there is none. */
 bool accounts_agree(const struct accounts *source, const struct accounts *existing);
 
 /* Adds the users and roles of `source` to the server `to`.  It never deletes anything, and is safe

@@ -247,8 +247,8 @@ static void probe_anonymously(struct etcd *etcd, const char *url, const char *ce
     struct etcd anonymous = {
         .config = { .cacert = etcd->config.cacert, .cert = cert, .key = etcd->config.key }
     };
-    /* The probe's login will fail, and the server will log that.  This user name tells the server's
-     * operator where the attempt came from. */
+    /* The login has no password, so it will fail and show up in the server's log.  Use a user name
+     * that tells the server's operator who made the attempt. */
     char name[] = "holdfast etcd-import probe";
     if (etcd_open(&anonymous, url) || fail_invalid(&anonymous)) {
         anonymous.config.timeout_s = PROBE_TIMEOUT_S;
@@ -347,8 +347,9 @@ static Etcd__RangeResponse *read_page(struct etcd *etcd, struct etcd_scan *scan)
                  scan->limit > 1 ? 2 * SCAN_BYTES : MESSAGE_MAX);
         if (page != NULL || etcd->error.code != GRPC_RESOURCE_EXHAUSTED || scan->limit == 1)
             return page;
-        /* If the server itself refused to send the response, the size is unknown.  Assume gRPC's
-         * maximum message size. */
+        /* The response was too large, so ask for fewer keys.  If we rejected the response,
+         * `error.size` is its size.  If etcd refused to send it, `error.size` is 0, and we assume
+         * gRPC's maximum message size. */
         size_t size = etcd->error.size > 0 ? etcd->error.size : INT32_MAX;
         scan->limit = MAX(1, scan->limit * SCAN_BYTES / size);
     }

@@ -30,9 +30,10 @@ struct etcd {
 /* Sets the server's address, but does not connect yet.  Returns false if `endpoint` is neither an
  * HTTP or HTTPS URL nor HOST:PORT. */
 bool etcd_open(struct etcd *etcd, const char *endpoint);
-/* Opens a client for etcd's API on a Holdfast cluster: finds a responding node through the handle
- * cluster->db, and calls etcd_open for that node.  Holdfast's client library chooses the node, so
- * the auth token goes only to a node that the library trusts. */
+/* Like etcd_open, but for a Holdfast cluster, which also serves etcd's API.  The address is that of
+ * a node that answers a status request through `cluster->db`, the handle of Holdfast's client
+ * library.  So the auth token goes only to a node that the library trusts.  Returns false if no
+ * node is found. */
 bool etcd_open_node(struct etcd *cluster);
 void etcd_close(struct etcd *etcd);
 /* Returns the name of the server for use in messages: "etcd" for a real etcd, or "the cluster" for

@@ -1,5 +1,5 @@
-/* import_access.c - makes sure that copying data between etcd and Holdfast gives no client access
- * that it did not have before.
+/* import_access.c - makes sure that no client gains access to data when that data is copied between
+ * etcd and Holdfast.
  *
  * If the source requires authentication or client certificates, the destination must require them
  * before it receives the first key.  Otherwise anyone could get the keys by downloading a backup

@@ -1,10 +1,9 @@
 /* import_back.c - `holdfast etcd-import --back` copies a Holdfast cluster's keys, leases, users and
  * roles into an empty etcd.
  *
- * etcd does not let a client choose revisions, so the copied keys get new revisions.  If those were
- * lower than a revision that a client remembers from Holdfast, the client would ignore the keys as
- * old.  So before the copy begins, etcd's revision must be at least as high as the Holdfast
- * cluster's.  Clients then see every key as modified. */
+ * etcd gives the copied keys new revisions.  A client that has seen revision 5000 in Holdfast would
+ * ignore a key with revision 12 as old.  So the tool refuses to copy until the operator has raised
+ * etcd's revision to at least the Holdfast cluster's.  Clients then see every key as modified. */
 #include "import_back.h"
 
 #include "etcd_client.h"
@@ -22,8 +21,8 @@
 /* One transaction must stay within etcd's default --max-txn-ops and --max-request-bytes. */
 enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 };
 
-/* Used when data is copied back from a Holdfast cluster to etcd.  If etcd's revision is too low, we
- * tell the user to raise it to the Holdfast cluster's revision plus this margin.  The margin keeps
+/* The copy is refused while etcd's revision is lower than the Holdfast cluster's.  The error
+ * message tells the user to raise etcd's revision to Holdfast's plus this margin.  The margin keeps
  * etcd ahead even if Holdfast accepts more writes before the user tries again. */
 enum { REVISION_MARGIN = 1000 * 1000 };
 
@@ -53,8 +52,8 @@ static int grant(struct way_back *back, uint64_t id, bool *exists)
 }
 
 /* Writes `n` keys to etcd in one transaction, but skips the keys whose lease has expired.  Each
- * lease is granted in etcd only just before its keys are written, because its time to live starts
- * to run at the grant. */
+ * lease is granted in etcd just before its keys are written.  If all leases were granted at the
+ * start of the copy, some could expire before their keys arrive. */
 static int put_group(struct way_back *back, Etcd__KeyValue *const *kvs, size_t n)
 {
     Etcd__PutRequest puts[TXN_OPS];

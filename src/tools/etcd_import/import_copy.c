@@ -56,9 +56,10 @@ struct copy {
     struct target *target;
     struct move *move;
     uint64_t position; /* The watch has delivered all changes up to this revision. */
-    /* The first revision at which the copied keys equal etcd's, or UINT64_MAX until the last page
-     * of keys has been read.  Changes up to this revision are sent with IMPORT_LOAD, and later
-     * changes with IMPORT_APPEND. */
+    /* The revision that the watch must reach for the copy to match etcd exactly.  Pages of keys are
+     * read at different revisions, and this is normally the revision of the last page.  It is
+     * UINT64_MAX until that page has been read.  Changes up to this revision are sent with
+     * IMPORT_LOAD, and later changes with IMPORT_APPEND. */
     uint64_t exact_at;
     uint64_t latest; /* The highest revision of any change that was queued for IMPORT_LOAD. */
     /* Collects the changes or leases for the next request to the Holdfast cluster. */
@@ -117,8 +118,11 @@ static void take_partial(struct copy *copy)
 /* ---- Following etcd's changes through the watch */
 
 /* Call this when the watch on etcd has delivered all changes of the revision `copy->position + 1`.
- * Adds any changes that were collected for that revision to the batch that goes to the cluster, and
- * advances `copy->position`. */
+ * Advances `copy->position` to that revision.
+ *
+ * Changes up to the revision `exact_at` go straight into `copy->batch`, so reaching `exact_at` only
+ * sends that batch.  The changes of a later revision wait in `copy->partial`, and now move to the
+ * batch. */
 static int end_revision(struct copy *copy)
 {
     int status = COMMAND_OK;
@@ -212,9 +216,10 @@ static int read_changes(struct copy *copy, uint64_t revision)
 }
 
 /* Copies all changes up to etcd's current revision.  Afterwards the Holdfast cluster has the keys
- * that etcd had at the revision `copy->position`.  A request goes to Holdfast even if nothing has
- * changed, because the response shows whether another etcd-import process has taken over the
- * import. */
+ * that etcd had at the revision `copy->position`.
+ *
+ * The last batch is sent even if it is empty.  Holdfast's response to the batch shows whether
+ * another etcd-import process has taken over the import. */
 static int catch_up(struct copy *copy)
 {
     uint64_t revision;

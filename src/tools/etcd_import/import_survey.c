@@ -78,9 +78,9 @@ int import_refuse_data(void)
     return command_fail(IMPORT_REFUSED, "change or delete that in etcd first");
 }
 
-/* This function asks the source server for its list of leases, and also collects the lease of each
- * key.  The server's list is not enough if the source is a Holdfast cluster.  Holdfast creates an
- * implicit lease for a key with its own time to live, and omits those leases from the list. */
+/* Lease ids are collected from the keys as well as from the server's list of leases, because that
+ * list can be incomplete.  The server may be a Holdfast cluster that speaks etcd's API, and
+ * Holdfast does not list the leases that it creates for keys with their own time to live. */
 bool import_survey(struct etcd *etcd, struct survey *out)
 {
     while (!out->scan.ended) {

@@ -13,8 +13,9 @@
 struct target {
     struct holdfast *db;
     uint32_t timeout_ms;
-    /* The random id of this run of the import, or 0 if no import is in progress.  While the id is
-     * nonzero, the Holdfast cluster may be refusing its clients. */
+    /* The random id of this run of the import, or 0 if no import is in progress.  A cluster refuses
+     * its clients' requests for keys during an import.  So exiting while the id is nonzero may
+     * leave the cluster unusable for them. */
     uint64_t session;
     /* The remaining fields come from the cluster's response to the most recent step of the
      * import. */

@@ -1,5 +1,5 @@
-/* inspect_keys.h - prints keys, their history and leases for `holdfast inspect`.  Unlike the other
- * tables of the state, these can be decoded only through the state machine. */
+/* inspect_keys.h - prints keys, their history and leases for `holdfast inspect`.  Only the state
+ * machine can decode this data, so it is not read directly from the tables. */
 #ifndef TOOLS_INSPECT_INSPECT_KEYS_H
 #define TOOLS_INSPECT_INSPECT_KEYS_H
 

@@ -501,8 +501,8 @@ static bool on_entry(void *arg, const struct readonly_entry *entry, raft_index e
 }
 
 /* Checks --first and --last against the log, and lowers inspect->to to the log's last entry.
- * Returns false if there is nothing to print.  If the flags are the reason, it also prints an error
- * and sets *status. */
+ * Returns false if there is nothing to print.  If the flags ask for a range in which the log has no
+ * entries, also prints an error and sets *status. */
 static bool find_range(struct inspect *inspect, struct readonly *readonly, int *status)
 {
     raft_index first, last;
@@ -514,8 +514,9 @@ static bool find_range(struct inspect *inspect, struct readonly *readonly, int *
         return true;
     }
     readonly_number(readonly, "base_index", &base);
-    /* An empty log is not an error: the node has no entries yet, or has dropped them all after
-     * applying them. */
+    /* The log is empty, and neither --first nor --last was given.  There is nothing to print, but
+     * that is no error: the node has no entries yet, or has dropped them all after applying
+     * them. */
     if (last == 0 && inspect->from == 0 && inspect->to == UINT64_MAX)
         return false;
     if (last > 0 && inspect->from <= last && inspect->to > base) {

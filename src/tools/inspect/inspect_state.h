@@ -13,8 +13,9 @@
 /* Runs `holdfast inspect state`.  It prints its own errors, and returns the exit status. */
 int inspect_state(struct inspect *inspect);
 
-/* Writes one row of the table members, auth, idempotency or meta to `out`, as a line of text or
- * JSON with its newline.  A row that cannot be decoded is shown as damaged. */
+/* Writes one row to `out`, as a line of text or JSON with its newline.  The row must come from one
+ * of the tables `members`, `auth`, `idempotency` and `meta`.  A row that cannot be decoded is shown
+ * as damaged. */
 void inspect_write_item(FILE *out, bool json, const struct readonly_item *item);
 
 /* Adds the member's id, name and addresses to an open JSON object. */

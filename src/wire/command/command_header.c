@@ -1,8 +1,9 @@
 /* command_header.c - encodes and decodes the optional header of a command.
  *
- * The header has two independent parts.  The API handler adds the idempotency key, and the node
- * later adds the requester's identity.  So each encoder decodes the existing header, sets its own
- * part, and writes a new copy of the command. */
+ * The header has two parts, which are added at different times.  First the API handler adds the
+ * idempotency key, and later the node adds the client's identity.  Adding one part must not lose
+ * the other.  So the function that adds a part first decodes any existing header, and then writes a
+ * new copy of the command with the combined header. */
 #include <holdfast/command_header.h>
 
 #include "../cursor.h"

@@ -30,8 +30,8 @@ struct slice command_split(struct slice command, struct command_header *header);
 /* Each bit stands for one field of struct kv_op.  A set of these bits says which fields an
  * operation uses, or which fields a type of operation or a cluster version allows. */
 enum field {
-    /* Each encoded operation has a mask of these eight bits, and contains only the fields whose bit
-     * is set. */
+    /* The bits up to FIELD_OPTIONS form a one-byte mask in each encoded operation.  The mask says
+     * which of these eight fields are present. */
     FIELD_NUMBER = 1 << 0,
     FIELD_REVISION = 1 << 1,
     FIELD_LEASE = 1 << 2,

@@ -3,9 +3,9 @@
  * The skips can express nested transactions of any shape, so neither decoding nor applying a
  * program needs recursion.
  *
- * An encoded operation has a mask of its nonzero fields, and stores only those fields.  So each
- * program has exactly one encoding.  With the mask, one comparison also detects an operation that
- * sets a field that its type does not use. */
+ * An encoded operation stores only its nonzero fields, with a bit mask that says which they are.
+ * The decoder rejects a stored field that is zero, so each program has exactly one encoding.
+ * Validation compares the mask with the fields that the operation's type may use. */
 #include <holdfast/command_program.h>
 
 #include "../cursor.h"
@@ -163,8 +163,6 @@ static bool op_valid(const struct kv_op *op, unsigned fields, uint32_t n_followi
 
 /* ---- Encoding and decoding one operation */
 
-/* Returns how many bytes `field` takes in the encoding: `size` if the operation has the field, and
- * otherwise 0. */
 static size_t width(unsigned fields, unsigned field, size_t size)
 {
     return fields & field ? size : 0;

@@ -346,7 +346,8 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_ACKNOWLEDGED:
         return ACKNOWLEDGED_SIZE;
     }
-    /* Only an invalid type gets here, so this assertion always fails. */
+    /* Not reached: the switch returns for every valid type, including FRAME_RAFT.  So an invalid
+     * type fails this assertion. */
     ASSERT(frame->type == FRAME_RAFT);
     return 0;
 }

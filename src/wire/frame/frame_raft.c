@@ -241,8 +241,8 @@ static bool msg_valid(const struct raft_msg *msg)
 {
     if (msg->from == 0 || msg->to == 0 || msg->from == msg->to)
         return false;
-    /* A message with term 0 can only be a pre-vote reply, from a node that has never seen an
-     * election. */
+    /* Term 0 is valid only in a RAFT_VOTE_REPLY: a node that has never seen an election still
+     * answers pre-votes. */
     if (msg->term == 0 && msg->type != RAFT_VOTE_REPLY)
         return false;
 

@@ -92,9 +92,12 @@ static bool has_failed_before(const struct call *call)
     return admission_guess_has_failed(call->worker->api->config.admission, login->guess_key);
 }
 
-/* Runs on the thread that hashes passwords, which handles one login at a time.  The limit on wrong
- * passwords is checked again here, so that many parallel guesses cannot get past it.  The password
- * is hashed even for an unknown user, so that the timing does not reveal which users exist. */
+/* Runs on the thread that hashes passwords, which handles one login at a time.
+ *
+ * The limit on wrong passwords was checked before this login was queued.  But guesses that are sent
+ * in parallel all pass that check before the first one fails, so check the limit again.  The
+ * password is hashed even for an unknown user, so that the timing does not reveal which users
+ * exist. */
 static enum err check_password(struct call *call)
 {
     const Etcd__NameRequest *request = call->rpc->request;

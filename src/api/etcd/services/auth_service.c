@@ -95,9 +95,10 @@ void etcd_auth_enable(struct call *call)
     submit(call, (struct auth_edit){ .kind = EDIT_ENABLE });
 }
 
-/* Runs after the AuthDisable command.  Reports an error if this node still requires authentication
- * because it runs with --auth.  The command has taken effect despite that error, so an operator can
- * undo `etcdctl auth enable` without first restarting the node. */
+/* Runs after the AuthDisable command, which undoes `etcdctl auth enable`.  If this node was started
+ * with --auth, it still requires authentication.  The client then gets an error that says so,
+ * although the command has taken effect.  Refusing the command instead would force the operator to
+ * restart the node without --auth first. */
 static void on_disabled(struct call *call)
 {
     static const struct rpc_error still_required = {

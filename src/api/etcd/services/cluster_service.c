@@ -1,11 +1,11 @@
 /* cluster_service.c - implements etcd's methods that list and change the members, and MoveLeader.
  * A member's "peer URL" in etcd's API is its raft address with a scheme in front.
  *
- * In Holdfast every new member starts as a Raft learner, and normally becomes a voter automatically
- * once it has caught up.  But etcd's clients expect a learner to wait for MemberPromote.  So a
- * member is reported as a learner only if it was added with `isLearner`.  Any other new member is
- * reported without a name or a client URL until it can vote.  That is how etcd shows a voter that
- * has not started yet. */
+ * In Holdfast every new member starts as a Raft learner.  What etcd's clients see depends on how
+ * the member was added:
+ *   - With `isLearner`, the member is reported as a learner, and waits for MemberPromote.
+ *   - Without it, the member becomes a voter automatically once it has caught up.  Until then it
+ *     is reported as etcd reports a voter that has not started: without a name or a client URL. */
 #include "../../call.h"
 #include "../../http_worker.h"
 #include "../../monitoring/node_info.h"

@@ -57,13 +57,12 @@ struct streaming {
     bool fetching;
 };
 
-/* One response message of etcd's RangeStream call.  The message wraps a RangeResponse with the page
- * of keys that `range` has just read. */
+/* One message in the response to etcd's RangeStream call.  It carries one page of keys,
+ * `range->items`, inside a RangeResponse. */
 struct chunk {
     const struct range_read *range;
-    /* The protobuf field that holds `response` in the enclosing RangeStream message.  It is NULL
-     * while `size` is being computed, so that `size` does not include the bytes of the enclosing
-     * message. */
+    /* The field of the RangeStream message that holds `response`.  If it is NULL, encode_chunk
+     * encodes `response` alone, without a field tag and length.  That is how `size` is measured. */
     const ProtobufCFieldDescriptor *field;
     /* The RangeResponse without its keys.  The keys are encoded directly from the current page of
      * `range`. */
@@ -191,8 +190,9 @@ void etcd_delete(struct call *call)
 }
 
 /* Delays the response to Compact until this node has applied the compaction.  Otherwise the
- * client's next serializable read could still see the compacted revisions.  That read only waits
- * for the revision of the client's last write, and a compaction creates no revision.
+ * client's next serializable read could still see the compacted revisions.  After other writes,
+ * such a read waits until this node has reached the write's revision.  That does not work here,
+ * because a compaction creates no revision.
  *
  * If the request sets `physical`, the response also waits until this node has deleted the old
  * versions from its disk.  That may take longer than the default timeout. */

@@ -35,9 +35,10 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
     return response;
 }
 
-/* Returns the header for a response whose content came from the leader.  The local node may not yet
- * have applied a write that this worker has already acknowledged to a client.  The header must not
- * show an older revision than that write, so it takes the higher of the two revisions. */
+/* Returns the header for a response whose content came from the leader.  A follower can answer a
+ * forwarded write before it has applied that write itself.  The node's revision is then older than
+ * one that a client has already seen.  So the header shows at least `written_revision`, the
+ * revision of the latest write that this worker thread has answered. */
 static Etcd__Header header_after_leader(struct call *call)
 {
     uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written_revision;

@@ -296,9 +296,9 @@ static void on_candidates_changed(struct call *call)
         return;
     }
     observer->watch.next = kv_view_at(first.item.revision);
-    /* Free the changes that the watch returned.  The next read of the election's winner waits until
-     * the client accepts more output, and a slow client would keep the changes in memory all that
-     * time. */
+    /* Free the changes that the watch returned, because only their first revision was needed.  The
+     * next step runs only when the client can take more output, so a slow client could otherwise
+     * keep them in memory for a long time. */
     op_clear_result(&call->op);
     observer->busy = false;
     stream_wake(call);

@@ -47,9 +47,9 @@
 
 enum {
     NO_WATCHER = -1,
-    /* While a client reads too slowly, its watchers drop their changes.  When the client has caught
-     * up, they read those changes again.  At most this many watchers do so at once, because the
-     * client may soon fall behind again. */
+    /* While a client reads too slowly, its watchers discard the changes that they cannot send, and
+     * reread them once the client has caught up.  At most this many watchers of a stream reread at
+     * once.  If the client falls behind again, their reads are wasted. */
     RESUMED_MAX = 16,
     HEAD_SIZE_MAX = 128, /* An upper bound on the bytes of a WatchResponse without its events. */
     DENIAL_TEXT_MAX = 128,
@@ -131,8 +131,8 @@ struct watching {
     /* The events of the response that is being sent, or whose size is being computed before it is
      * sent. */
     struct event_batch batch;
-    /* A new watcher whose "created" response must wait until the watcher `sender` has sent the rest
-     * of its revision.  NULL if there is none. */
+    /* A new watcher that has not been sent its "created" response yet, because `sender` is still
+     * using the stream.  NULL if there is none. */
     struct watcher *unconfirmed;
 };
 
@@ -223,9 +223,13 @@ static uint64_t events_first_revision(const struct event_format *format,
     return next_event(format, changes, &(size_t){ 0 }, &change) ? change.item.revision : UINT64_MAX;
 }
 
-/* Adds consecutive watch events from the page `piece->changes` to `piece`, a group of events that
- * is sent in one write.  Stops before revision `end`, at the size limit `bytes_max`, or at the end
- * of the page.  Returns the byte offset in the page at which the next piece begins. */
+/* Decides how many watch events go into `piece`, which is sent in one write.  Counts the events in
+ * `piece->changes` from the byte offset `piece->from` on, and adds their number to `piece->n` and
+ * their size to `piece->bytes`.
+ *
+ * Stops before the revision `end`, or before an event that would make the piece larger than
+ * `bytes_max`.  The first event may exceed `bytes_max`.  Returns the byte offset at which the next
+ * piece begins. */
 static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_max)
 {
     struct kv_change change;
@@ -336,9 +340,12 @@ static void send_piece(struct call *stream, struct piece piece, struct event_bat
         batch->message_size = 0;
 }
 
-/* Sends the watch events in `changes` to the client.  events_measure must already have recorded
- * their number and size in `batch`.  The caller must send nothing else on the stream until batch->n
- * has dropped to 0.  The stream fails if the size of the events no longer matches `batch`. */
+/* Sends the watch events in `changes` to the client.  events_measure must already have recorded the
+ * number and size of all the response's events in `batch`.  The stream fails if the events no
+ * longer match that size.
+ *
+ * A large response takes several calls, one for each page of changes, and batch->n counts the
+ * events that remain.  Send nothing else on the stream until batch->n is 0. */
 static void events_send(struct call *stream, const struct event_format *format,
                         struct change_page *changes, struct event_batch *batch)
 {
@@ -416,8 +423,8 @@ static void cancel(struct watcher *watcher, Etcd__WatchResponse response)
     response.watch_id = response.created ? NO_WATCHER : watcher->format.watch_id;
     uint64_t revision = rpc_revision(worker_node_status(watcher->call->worker));
     /* If the watcher is cancelled because its events were compacted, put revision 0 in the header.
-     * Given the current revision, a client might resume from there and silently skip the lost
-     * events. */
+     * If the header had the current revision, a client might resume from there and silently skip
+     * the lost events. */
     respond(watcher->stream, response.compact_revision != 0 ? 0 : revision, response);
     drop(watcher);
 }
@@ -468,9 +475,11 @@ static void read_changes(struct watcher *watcher)
 {
     struct watching *watching = watching_of(watcher);
     struct call *call = watcher->call;
-    /* Normally the read waits until there are new changes.  It must return at once instead if other
-     * watchers on the stream, or a progress response to the client, are waiting for this
-     * watcher. */
+    /* Normally the read waits for a new change.  It must not wait if this watcher holds up others:
+     *   - The watcher is `resumed`.  Only RESUMED_MAX watchers may reread dropped changes at once.
+     *   - The watcher is the `sender`.  Nothing else can be sent until its revision is complete.
+     *   - A progress response cannot be sent until the watcher has passed the revision `progress`.
+     */
     watcher->cursor.no_wait = watcher->resumed || watching->sender == watcher ||
                               watcher->next_revision <= watching->progress;
     watcher->read_from = watcher->cursor.next;
@@ -492,9 +501,12 @@ static void begin_batch(struct watcher *watcher, uint64_t end)
     watching->sent_revision = max_u64(watching->sent_revision, end - 1);
 }
 
-/* Sends the client as many events from `changes` as it may get now.  `first` is the revision of the
- * first event.  Returns the revision from which the watcher must read next, which is `first` if
- * nothing was sent. */
+/* Sends the events in `changes` to the client.  `first` is the revision of the first event.  Some
+ * or all events may have to wait, for example because the client is slow, or because a progress
+ * response must go out before them.
+ *
+ * Returns the revision from which the watcher must read next, which is `first` if nothing was
+ * sent. */
 static uint64_t deliver(struct watcher *watcher, struct change_page *changes, uint64_t first)
 {
     struct watching *watching = watching_of(watcher);
@@ -508,9 +520,10 @@ static uint64_t deliver(struct watcher *watcher, struct change_page *changes, ui
         move_to_list(watcher, &watching->held);
         return first;
     }
-    /* If the cursor is still in revision `first`, that revision's events do not fit into one page
-     * of results.  Reread the revision without values to compute the size of the response message,
-     * and then send the events page by page. */
+    /* The page ended within revision `first`, so that revision is too large for one page.  Its
+     * events still go into one response, whose size must be known before sending begins.  So first
+     * reread the revision without values to compute that size, and then send the events page by
+     * page. */
     if (first == end) {
         begin_batch(watcher, first + 1);
         watching->sender = watcher;
@@ -527,8 +540,8 @@ static uint64_t deliver(struct watcher *watcher, struct change_page *changes, ui
     return end;
 }
 
-/* Sends a periodic progress notification if the watcher has had no event for a whole interval.
- * Changes that the watcher's filters have dropped neither cause nor postpone a notification. */
+/* Sends a progress notification if the client has been sent no event of this watcher for a whole
+ * interval.  A change that the watcher's filters drop does not count as an event. */
 static void notify(struct watcher *watcher)
 {
     const struct watching *watching = watching_of(watcher);
@@ -611,9 +624,10 @@ static void on_read_failed(struct watcher *watcher, enum err err)
     if (watching->sender == NULL || !is_refusal) {
         fail(watcher, err, false);
     } else if (watching->sender == watcher) {
-        /* A response for this watcher is only partly sent, so the response that cancels the watch
-         * cannot follow it.  Close the whole gRPC stream instead.  The client gets the real error
-         * when it resumes the watch. */
+        /* This watcher is in the middle of sending a message, and can no longer read the rest.  No
+         * other message can follow half a message, not even one that cancels the watch.  So fail
+         * the whole gRPC stream with an error that makes the client retry.  The resumed watch then
+         * fails with `err`. */
         rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
     } else {
         /* Another watcher's message is partly sent, so this watcher's cancel response must wait.
@@ -714,17 +728,18 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     size_t size = sizeof(struct watcher) + lower.size + upper.size + 1;
     struct call *child = stream_child(call, size);
     struct watcher *watcher = child->ctx;
-    /* Make the node verify the token's secret again.  After the user's password has changed,
-     * existing watchers continue, but a token from before the change must not create new
-     * watchers. */
+    /* The node normally verifies a token's secret only once per stream, so that existing watchers
+     * survive a change of the user's password.  But a token from before that change must not create
+     * new watchers.  So have the secret verified again for each new watcher. */
     child->op.credential.is_confirmed = false;
     watcher->stream = call;
     watcher->call = child;
     watcher->reserved_bytes = size + sizeof *child;
     slice_copy(slice_copy(watcher->bounds, lower), upper);
     watcher->cursor.lower = slice_of(watcher->bounds, lower.size);
-    /* To watch a single key, use a range whose exclusive end is the key followed by a NUL byte.
-     * The last byte of `bounds` is still zero, and serves as that NUL. */
+    /* A watch on the single key K uses the range [K, K + "\0").  `upper` is K in that case, so
+     * extend it by one byte.  That byte is a NUL, because `bounds` was allocated zeroed and one
+     * byte longer than the two keys. */
     size_t upper_size = range.ranged ? upper.size : upper.size + 1;
     watcher->cursor.upper = slice_of(watcher->bounds + lower.size, upper_size);
     arena_clear(&arena);
@@ -806,9 +821,11 @@ static void begin_progress(struct call *call)
     RB_FOREACH (watcher, watcher_tree, &watching->all) {
         if (watcher->next_revision > watching->progress)
             continue;
-        /* The progress response must wait until this watcher has caught up to `watching->progress`.
-         * But the watcher's read may be waiting for a change that never comes, so cancel the read.
-         * The node then completes the read, and moves its cursor to the latest revision. */
+        /* The progress response must wait until this watcher is known to have no more events up to
+         * `watching->progress`.  The watcher learns that only when its pending read completes, and
+         * a read of keys that do not change keeps waiting.  So cancel the read.  The node then
+         * completes the read without an error, and advances the watcher's position to the latest
+         * revision. */
         watching->n_lagging++;
         atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }

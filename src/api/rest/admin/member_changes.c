@@ -63,9 +63,8 @@ static bool path_member(struct call *call, const char *action, struct problem *p
 /* ---- Membership changes */
 
 /* Responds to a failed membership change with its error, and with a hint that fits the cause.  If
- * the change was refused because an unhealthy voter puts the quorum at risk, the hint says to
- * repair or remove that voter first.  That removal will not be refused in turn, because the leader
- * always allows a lost member to be removed. */
+ * an unhealthy voter puts the quorum at risk, the hint says to repair or remove that voter first.
+ * The voter's address is taken from the error text in op->why. */
 static void fail_change(struct call *call)
 {
     const struct op *op = &call->op;
@@ -108,9 +107,12 @@ static void write_configuration(struct json *out, const char *name,
     json_close(out, ']');
 }
 
-/* Returns the id of the member that the change has added or affected.  If the request left the
- * choice of the id to the leader, the member is looked up in the new configuration `now`.  It is
- * found by its incarnation (the random id of its data directory) or by its address. */
+/* Returns the id of the member that the change has added or affected.  The request may lack the id,
+ * because the leader can choose it.  So the function takes the first of these that exists:
+ *   1. the member of the new configuration `now` that has the request's incarnation (the
+ *      random id of a data directory);
+ *   2. the id in the request;
+ *   3. the member of `now` that has the request's address. */
 static raft_id subject_of(const struct member_change *change, const struct configuration *now)
 {
     raft_id id = change->type == MEMBER_REPLACE ? change->new_id : change->id;
@@ -212,12 +214,11 @@ static bool read_address(const struct json_value *value, struct member_change *c
 
 enum { RECENT_CONTACT_MS = 1000 };
 
-/* Returns false, with the error in `problem`, if a joining node asks for a name that a member
- * already has.  There are two exceptions:
- *   - The joining node may take the name of the member that it replaces, even if further members
- *     have the same name.
- *   - The name may belong to a learner at the joining node's own address.  That learner is
- *     taken to be left over from the node's earlier attempt to join, and the leader handles it. */
+/* Returns true if a joining node may have `name`.  Otherwise returns false, with the error in
+ * `problem`.  A name that a member already has is refused, except in two cases:
+ *   - The joining node replaces a member of that name, and so inherits the name.
+ *   - The name belongs to a learner at the joining node's own address.  That learner is
+ *     presumably left over from the same node's earlier attempt to join. */
 static bool name_is_free(const struct node_cluster *cluster, struct slice name,
                          const struct member_change *change, struct problem *problem)
 {
@@ -227,8 +228,8 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
     for (uint32_t i = 0; replaced != NULL && i < cluster->n; i++)
         if (members[i].replaces == replaced->id && members[i].id != change->new_id &&
             strcmp(members[i].raft_addr, change->raft_addr) != 0)
-            /* A different node is already replacing that member and will inherit its name, so the
-             * joining node may not take it. */
+            /* Another node is already replacing the member `replaced`, and will inherit its name.
+             * So the joining node has no right to that name. */
             replaced = NULL;
     if (replaced != NULL && slice_equal(name, slice_text(replaced->name)))
         return true;
@@ -238,9 +239,10 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
         bool is_earlier_attempt = !members[i].voter && has_same_address;
         if (!slice_equal(name, slice_text(members[i].name)) || is_in_change || is_earlier_attempt)
             continue;
-        /* The name is taken.  If its owner is running at another address, do not suggest --replace.
-         * If the address is the same, the request comes from the owner itself, which has lost its
-         * disk and should replace its old membership. */
+        /* The name is taken by this member.  If the member is running at another address, it is a
+         * different node, and must not be replaced.  Otherwise suggest --replace: either the member
+         * is silent, or the request comes from the member's own address because it has lost its
+         * disk. */
         if (members[i].silence_ms < RECENT_CONTACT_MS && !has_same_address)
             return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
                                "the name %s belongs to the member at %.100s, which is running",
@@ -316,11 +318,10 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
                                            .joiner_addr = change->raft_addr };
     if (values[BODY_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
-        /* The member to replace was not found.  Perhaps the joining node replaced that member long
-         * ago, later lost its disk, and has now restarted with the outdated --replace flag.  The
-         * cluster then still has a member with the joining node's name.  In that case name_is_free
-         * overwrites `problem` with a more useful error, which gives the id of the member with that
-         * name. */
+        /* The member to replace does not exist, so the request fails.  The --replace flag may be
+         * left over from the node's first join, and the node may have lost its disk since.  The
+         * member to replace is then the one with the node's own name.  If there is such a member,
+         * name_is_free puts a more useful error into `problem`, which points to that member. */
         if (values[BODY_NAME].present && problem->err == ERR_NO_MEMBER)
             name_is_free(cluster, values[BODY_NAME].text, change, problem);
         return false;
@@ -352,10 +353,10 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
 /* Returns false, with the error in `problem`, if a joining node's TLS certificate does not cover
  * the raft address that it wants to join with.
  *
- * There is one exception.  If a firewall keeps the joining node from connecting, a member connects
- * to the joining node, checks its certificate, and fetches the join request.  The member then sends
- * that request to itself (src/server/bootstrap/question.h).  On that last connection, the
- * certificate must cover the member's own address. */
+ * A node behind a firewall cannot send its join request.  A member then fetches the request, checks
+ * the node's certificate, and sends the request to its own raft port
+ * (src/server/bootstrap/question.h).  So if RAFT_ADDR_HEADER names this member as the sender, the
+ * certificate must cover this member's address instead. */
 static bool certificate_matches(const struct call *call, const struct member_change *change,
                                 struct problem *problem)
 {

@@ -29,9 +29,9 @@ static bool matches_text(const struct node_member *member, struct slice text)
                              slice_equal(text, slice_text(member->raft_addr)));
 }
 
-/* While a new member replaces an old one, both may match the same query.  Returns true if `member`
- * is one of the two, and should be ignored because the other is also in `matches` and is preferred.
- * The new member is preferred if `prefers_successor` is set, and the old member otherwise. */
+/* While a new member replaces an old one, a query may match both, but should find only one.
+ * Returns true if `member` is the one to leave out of `matches`.  That is the old member if
+ * `prefers_successor` is set, and otherwise the new member. */
 static bool is_other_side_of_replacement(const struct matches *matches,
                                          const struct node_member *member, bool prefers_successor)
 {
