@@ -45,10 +45,10 @@ struct credential {
      * current version here.  A write fails if the version has changed by the time that the write is
      * applied. */
     uint32_t generation;
-    /* True if the node has already verified the token's secret during this API call.  Later checks
-     * then look up the token by `id`, and do not compare the secret.  Otherwise a change of the
-     * user's password would end the user's long-running calls, such as a watch or a stream of lease
-     * keepalives. */
+    /* True if the node has already verified `digest` during this API call.  Later checks in the
+     * call still look up the token by `id`, but skip the comparison of `digest`.  A new password
+     * changes the stored digest, so the comparison would fail and end the user's long-running
+     * calls, such as a watch or a stream of lease keepalives. */
     bool is_confirmed;
     struct {
         /* These fields are set if the credential is a login token, which a user gets in exchange
@@ -58,8 +58,9 @@ struct credential {
     } login;
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
-    /* The salt of the user's password, which the node fills in when it verifies the credential.
-     * admission_seal needs the salt for the key with which it encrypts the token for a cookie. */
+    /* The salt of the user's password.  The node fills it in when it verifies the credential.
+     * admission_seal encrypts the client's token for use in a cookie, and derives the encryption
+     * key from `digest` and this salt. */
     unsigned char salt[AUTH_SALT_SIZE];
     char name[IDENTITY_NAME_MAX + 1];
     /* A token in encrypted form, from the cookie with which browsers authenticate watches.  NULL if
@@ -141,11 +142,11 @@ struct auth_token {
     bool certificate;
     /* The SHA-256 of the token's secret.  It is all zeros if `certificate` is true. */
     unsigned char digest[AUTH_DIGEST_SIZE];
-    /* The version number of the password, if this identity is a user with a password.  It starts at
-     * 1, and grows with each new password.  It is 0 for an identity without a password.
+    /* The version number of the password, or 0 if this identity has no password.  It starts at 1,
+     * and grows with each new password.
      *
-     * A user's secret is derived from the password and `salt`.  Instead of the password, a user may
-     * also present a client certificate for the user's name. */
+     * An identity with a password is a user.  A user's secret is derived from the password and from
+     * `salt` below.  A user may also authenticate with a client certificate for `name`. */
     uint32_t generation;
     unsigned char salt[AUTH_SALT_SIZE];
     /* When the token expires, in milliseconds since 1970.  0 means that it never expires. */

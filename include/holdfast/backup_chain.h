@@ -22,7 +22,8 @@
 #include <holdfast/when.h>
 
 enum {
-    /* The writer finishes a file when the file has this size, or has had entries for this long. */
+    /* The writer finishes a file when its size reaches CHAIN_FILE_BYTES, or CHAIN_FILE_MS after its
+     * first entry was written. */
     CHAIN_FILE_BYTES = 32 * 1024 * 1024,
     CHAIN_FILE_MS = 60 * 1000,
     /* The reader refuses a larger file.  The limit leaves room for one block of any size. */
@@ -57,9 +58,10 @@ struct chain_extent {
 /* Receives an intact block.  Returning false ends the reading. */
 typedef bool chain_block_fn(void *arg, const struct entry_block *block);
 
-/* Reads and verifies the entries of the readable backup `backup` in `folder`, up to the first
- * fault.  Calls `fn`, which may be NULL, with each block.  Another process may be writing the
- * chain. */
+/* Reads and verifies the log entries that are stored with `backup` in `folder`, and calls `fn`
+ * (unless it is NULL) with each block of entries.  Stops at the first missing, damaged or foreign
+ * file.  *out says how far the reading got.  `backup->is_readable` must be true.  It is safe to
+ * call this while another process appends entries. */
 void chain_read(const char *folder, const struct stored_backup *backup, chain_block_fn *fn,
                 void *arg, struct chain_extent *out);
 /* Returns the revision that the cluster had when the chain of the backup `name` ended, or 0 if the
@@ -79,12 +81,14 @@ struct chain_writer {
     uint64_t bytes;     /* The size of all blocks of the chain. */
 };
 
-/* Starts a writer for the existing folder of entries of the backup `name`.  For a new chain, pass
- * an extent that has only `end` set. */
+/* Opens a writer that appends log entries to the chain of the backup `name` in `folder`.  The
+ * chain's folder for entries must already exist.  `extent` says where the chain ends.  To continue
+ * a chain, pass the result of chain_read.  For a new chain, set only `extent->end`. */
 int chain_writer_open(struct chain_writer *writer, const char *folder, const char *name,
                       const struct chain_extent *extent);
-/* Durably appends the encoded block `bytes`, whose last entry is `last`.  Finishes the open file
- * first if that is due.  After a failure, the call may be repeated. */
+/* Durably appends the encoded block `bytes`, whose last entry is `last`.  If the current file has
+ * reached the size CHAIN_FILE_BYTES or the age CHAIN_FILE_MS, the block goes into a new file.
+ * After a failure, the call may be repeated. */
 int chain_writer_append(struct chain_writer *writer, struct slice bytes, raft_index last,
                         uint64_t now_ms);
 /* Finishes the open file if it has entries, and begins an empty one. */

@@ -1,11 +1,12 @@
-/* backup_source.h - finds the state of one moment in a backup file or in a folder of backups, for
- * `holdfast restore`, `export --backup` and `doctor --backup`.
+/* backup_source.h - reconstructs the state at a given moment from a backup file or a folder of
+ * backups, for `holdfast restore`, `export --backup` and `doctor --backup`.  There are two ways.
  *
- * There are two ways to reach a moment.  *Replaying* applies a chain's log entries
- * (backup_chain.h) to a copy of its full backup, and gives the exact state.  *Rolling back* uses
- * the history inside a later backup.  That history has only keys, so leases, roles and tokens stay
- * as they are in the later backup.  It is used for a single file, and for a moment that no chain of
- * a folder covers.
+ * *Replaying* starts from a copy of an earlier full backup, and applies the log entries that were
+ * saved after it (backup_chain.h).  This gives the exact state.
+ *
+ * *Rolling back* starts from a later backup, and undoes changes using the history inside that
+ * backup.  The history covers only keys, so leases, roles and tokens stay as they are in the later
+ * backup.  Rolling back is used for a single file, and for a moment that replaying cannot reach.
  *
  * After an error, file.message says what is wrong, and backup_file_fail prints that message. */
 #ifndef HOLDFAST_BACKUP_SOURCE_H
@@ -23,7 +24,8 @@
 struct backup_source {
     const char *folder;      /* NULL if the source is a single file. */
     struct backup_file file; /* The verified full backup from which the moment is reached. */
-    /* The revision of the moment.  If `replays` is true, backup_source_replay sets this field. */
+    /* The revision of the state that was asked for (`when`).  If `replays` is true, the revision is
+     * known only after backup_source_replay. */
     uint64_t revision;
     /* The highest revision that the file or the folder knows of.  A restored cluster must continue
      * above that revision. */
@@ -45,24 +47,32 @@ MUST_CHECK enum err backup_source_open(const char *path, const char *at, struct 
 /* Call this even if backup_source_open has failed. */
 void backup_source_close(struct backup_source *source);
 
-/* Replays the entries up to the moment, checks the result against the digest that the cluster had,
- * and flushes it.  `state` must be a copy of source->file.  Sets *out to a new state machine, even
- * after an error.  The caller frees that state machine after it has closed `state`. */
+/* Brings `state` to the point in time that was passed to backup_source_open, by applying the
+ * backup's log entries.  `state` must be a copy of source->file.  Checks the result against the
+ * digest that the cluster had, and then flushes `state`.
+ *
+ * Sets *out to a new state machine, even after an error.  The caller must close `state` first, and
+ * then free that state machine. */
 MUST_CHECK enum err backup_source_replay(struct backup_source *source, struct state_store *state,
                                          struct statemachine **out);
 
-/* Calls `fn` with a state machine in which the moment can be read at source->revision, and returns
- * the error of `fn`.  A replay needs space for a copy of the data in $TMPDIR, or else in
- * /var/tmp. */
+/* backup_source_read lets `fn` read the backed-up data.  It calls `fn` with a state machine and the
+ * revision at which to read it (source->revision), and fails if `fn` fails.
+ *
+ * If source->replays is set, the function first replays log entries onto a temporary copy of the
+ * backup.  That copy needs space in $TMPDIR, or in /var/tmp if $TMPDIR is not set. */
 typedef enum err backup_read_fn(void *arg, struct statemachine *sm, uint64_t revision);
 MUST_CHECK enum err backup_source_read(struct backup_source *source, backup_read_fn *fn, void *arg);
 
-/* Lists the backups in `folder` with the newest first, like backup_folder_list.  Among backups of
- * the same timeline the revision decides, because a wrong clock can give them misleading names.
- * Returns 0 or an errno value. */
+/* Lists the backups in `folder`, newest first.  Returns 0 or an errno value.
+ *
+ * backup_folder_list sorts by the time in the file name, but that time may come from a wrong clock.
+ * So if two neighbours in that list share one history of revisions (their `timeline`), this
+ * function puts the one with the higher revision first. */
 int backup_source_list(const char *folder, struct stored_backup **out, size_t *n);
-/* Returns the timeline to which a revision in --at refers: that of the newest readable backup in a
- * list from backup_source_list.  Returns 0 if no backup is readable. */
+/* Returns the timeline of the newest readable backup, or 0 if no backup is readable.  `backups`
+ * must come from backup_source_list.  If --at gives a revision, it means a revision of this
+ * timeline. */
 uint64_t backup_source_timeline(const struct stored_backup *backups, size_t n);
 
 #endif

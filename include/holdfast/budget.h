@@ -1,15 +1,16 @@
-/* budget.h - shares a limited resource, such as memory or watches, among clients, so that no client
- * can use it up for the others.
+/* budget.h - shares a limited resource, such as memory or watches, among clients, so that one
+ * client cannot starve the others.
  *
- * While the total stays within the limit, any client gets what it asks for.  The total may also
- * exceed the limit by up to a third, called the overdraft.  A client may use the overdraft only if
- * it would hold at most half as much as the largest holder.  The largest holder then has to give up
- * the excess.  With a limit of 100:
+ * While the total stays within the limit, any client gets what it asks for.  Beyond the limit, a
+ * client's request is granted only if that client would then hold at most half as much as the
+ * largest holder.  Such grants may take the total up to a third above the limit (the overdraft).
+ * The largest holder must then release enough to bring the total back to the limit.  With a limit
+ * of 100:
  *
- *       A asks for 100   granted
- *       A asks for 1     refused
- *       B asks for 30    granted from the overdraft; A must give up 30
- *       B asks for 30    refused, because 60 is more than half of A's 70
+ *         A asks for 100   granted
+ *         A asks for 1     refused
+ *         B asks for 30    granted from the overdraft; A must release 30
+ *         B asks for 30    refused, because 60 is more than half of A's 70
  *
  * Authenticated clients ("identities") and anonymous clients are in separate pools, and the rule
  * above applies within each pool.  The authenticated clients may use the whole limit.  The
@@ -31,11 +32,13 @@
  * of an authenticated client, and clear in that of an anonymous one. */
 #define CLIENT_IDENTITY (UINT64_C(1) << 63)
 /* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.  The total
- * can reach 1.5 times the limit.  With a limit of 24:
+ * can reach 1.5 times the limit.  Anonymous clients always get an eighth of the limit, even if
+ * authenticated clients use all of it, and each group may exceed its share by a third.  With a
+ * limit of 24:
  *
- *   authenticated clients   the whole limit, 24, plus an overdraft of a third   32
- *   anonymous clients       an eighth of it, 3, plus an overdraft of a third     4
- *   total                                                                       36
+ *   authenticated clients   24 + 8 = 32
+ *   anonymous clients        3 + 1 =  4
+ *   total                            36
  *
  * There is one exception.  Anonymous clients may have taken more than an eighth before the
  * authenticated clients arrived.  The total can then exceed `ceiling` until the caller evicts
@@ -48,9 +51,11 @@ struct budget {
     RB_HEAD(budget_clients, budget_holder) clients;
     struct budget_pool {
         uint64_t used;
-        /* True if the pool was too full for a request from a small client, one with at most half as
-         * much as the largest client.  The largest client must then give up some of what it holds.
-         * The flag is cleared when the pool is within its limit again. */
+        /* True if a small client has asked for more than was left in the pool, whether or not the
+         * request was granted.  A client is small if it would still hold at most half as much as
+         * the largest client.  While the flag is set, budget_victim tells the caller to take the
+         * pool's excess back from the largest client.  The flag is cleared when the pool is within
+         * its limit again. */
         bool contested;
         RB_HEAD(budget_amounts, budget_holder) amounts;
     } identities, anonymous;
@@ -72,14 +77,13 @@ struct budget_victim {
      * if nothing needs to be freed. */
     uint64_t excess;
 };
-/* Returns the client that the caller should evict first, and how much of the resource that client
- * holds.  The victim is the largest holder in one of the two groups of clients.  The first rule
- * that applies selects the group:
- *   1. The authenticated clients, if they together exceed the limit and their pool is
- *      `contested`, which means that a small holder has asked for more than was left.
- *   2. The anonymous clients, if they together hold more than an eighth of the limit, or if
- *      the authenticated clients hold nothing.
- *   3. The authenticated clients. */
+/* Returns the client that the caller should evict first, and how much that client holds.  The
+ * victim is the largest holder in one of the two pools, authenticated or anonymous.  The first rule
+ * that applies selects the pool:
+ *   1. The authenticated pool, if it exceeds the limit and is `contested` (struct budget_pool).
+ *   2. The anonymous pool, if it holds more than an eighth of the limit, or if the
+ *      authenticated pool holds nothing.
+ *   3. The authenticated pool. */
 struct budget_victim budget_victim(struct budget *budget);
 
 #endif

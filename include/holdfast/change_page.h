@@ -14,8 +14,9 @@
 
 struct change_page;
 
-/* Stored encodings count against no client's memory limit, so a page limits their number and their
- * size.  A format that is not stored is encoded anew for each watch. */
+/* A page caches its changes in each format in which a watch has sent them, such as JSON or
+ * protobuf.  These encodings count against no client's memory limit, so their number and size are
+ * limited here.  An encoding that does not fit is made anew for each watch. */
 enum {
     CHANGE_PAGE_ENCODINGS_MAX = 8,
     /* All encodings of a page together have at most CHANGE_PAGE_GROWTH_MAX times the size of its

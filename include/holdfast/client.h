@@ -256,17 +256,19 @@ struct holdfast_call {
      * expires.  If `ttl_ms` is HOLDFAST_TTL_KEEP, the put leaves the key's expiry as it is. */
     uint64_t ttl_ms;
     const char *lease;
-    /* If several writes have the same idempotency key, the cluster applies only one of them.  The
-     * key has 1 to 64 visible ASCII characters.  With NULL, the library generates a key, which
+    /* A name for this write, of 1 to 64 visible ASCII characters.  If several writes have the same
+     * name, the cluster applies only one of them.  With NULL, the library generates a name, which
      * protects only the retries within this call. */
     const char *idempotency_key;
     /* Makes a get or a list read the data as it was in the past.  The text is a revision ("4711"),
      * a time ("2026-12-25T09:30:00Z"), an age ("15m") or "now".  NULL means now. */
     const char *at;
-    /* If not 0, a transaction waits until its comparisons hold, and a batch until each of its pops
-     * finds a key.  After this time, at most HOLDFAST_CALL_WAIT_MAX_MS, the request is applied as
-     * it is.  The call may take `wait_ms` plus its timeout.  If a node fails, the call continues on
-     * another node for the rest of the time. */
+    /* How long a transaction may wait for its comparisons to hold, or a batch for each of its pops
+     * to find a key.  0 means no waiting, and the maximum is HOLDFAST_CALL_WAIT_MAX_MS.  When the
+     * time is up, the request runs anyway, like a request that does not wait.
+     *
+     * The call may take `wait_ms` plus its timeout.  If a node fails, the call spends what is left
+     * of `wait_ms` on another node. */
     uint64_t wait_ms;
 };
 #define HOLDFAST_CALL_WAIT_MAX_MS 600000
@@ -287,9 +289,9 @@ struct holdfast_kv {
     /* How often the key was written since its creation.  A new key has version 1. */
     uint64_t version;
     bool expires; /* True if the key has a time to live, or is bound to a lease. */
-    /* The time until the key expires, or 0 if that is not known.  A holdfast_get reports it, unless
-     * it is a stale read.  So does a set, add, touch or get in a batch, unless the key has a shared
-     * lease. */
+    /* The time until the key expires, or 0 if that is not known.  holdfast_get reports it, except
+     * in a stale read.  In a batch, a set, add, touch or get reports it only for a key that has its
+     * own time to live, not for a key that is bound to a lease. */
     uint64_t left_ms;
     /* The full time to live of the key or of its lease, or 0 if the key does not expire.  Only
      * holdfast_get and holdfast_list report it. */
@@ -312,8 +314,8 @@ struct holdfast_past_change {
 enum holdfast_revert_action {
     HOLDFAST_REVERT_PUT,
     HOLDFAST_REVERT_DELETE,
-    /* The key differs from its earlier state, but the revert leaves it alone, because the key has
-     * or had a lease or a time to live. */
+    /* The key has changed since the target revision, but the revert does not restore it.  A revert
+     * skips any key that has a lease or a time to live, either now or at the target revision. */
     HOLDFAST_REVERT_SKIP,
 };
 
@@ -373,7 +375,8 @@ struct holdfast_op_result {
      * items of the earlier operations.  A list operation has one item for each key.  A pop
      * operation that moves a key to the prefix `extras->to` has one item, for the new key. */
     uint32_t n_kvs;
-    /* Likewise, the number of `holdfast_result.prefixes` that belong to a list with a delimiter. */
+    /* For a list operation with a delimiter, the number of items in `holdfast_result.prefixes` that
+     * belong to this operation.  They follow the items of the earlier operations. */
     uint32_t n_prefixes;
 };
 
@@ -450,8 +453,8 @@ struct holdfast_result {
 
     /* True if all comparisons of a transaction held, so that its `then_ops` were applied. */
     bool succeeded;
-    /* The branch of a transaction that `failed_op` refers to: "then", "else", or "" if there is
-     * none. */
+    /* The part of a transaction that made it fail: "then" or "else" for the operation `failed_op`
+     * in that branch, or "if" for a comparison.  It is "" for all other results. */
     const char *branch;
 
     /* holdfast_history returns `count` changes here, newest first. */
@@ -470,8 +473,8 @@ struct holdfast_result {
     const struct holdfast_bytes *prefixes;
     size_t n_prefixes;
 
-    /* If an add was out of range, the time until its key expires.  It is 0 if the key has no time
-     * to live of its own. */
+    /* If an add has failed because the sum was out of range, this is the time until the key
+     * expires.  It is 0 if the key never expires, or is bound to a shared lease. */
     uint64_t left_ms;
 };
 
@@ -485,13 +488,15 @@ void holdfast_result_free(struct holdfast_result *result);
 struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes key,
                                      const struct holdfast_call *call);
 
-/* Creates a key or replaces its value.  The result has the new `revision`, and `created`. */
+/* Creates a key or replaces its value.  In the result, `revision` is the revision of this write,
+ * and `created` is true if the key did not exist before. */
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
                                      struct holdfast_bytes value, const struct holdfast_call *call);
 
-/* Makes the key expire `ttl_ms` from now, without changing its value.  The revision changes only if
- * the key did not expire before.  Fails with HOLDFAST_NOT_FOUND if there is no such key, and with
- * HOLDFAST_BAD_REQUEST if the key is bound to a lease. */
+/* Makes the key expire `ttl_ms` from now, without changing its value.  If the key already has a
+ * time to live, it keeps its revision.  Otherwise it gets a new revision.  Fails with
+ * HOLDFAST_NOT_FOUND if there is no such key, and with HOLDFAST_BAD_REQUEST if the key is bound to
+ * a lease. */
 struct holdfast_result *holdfast_touch(struct holdfast *db, struct holdfast_bytes key,
                                        uint64_t ttl_ms, const struct holdfast_call *call);
 
@@ -600,7 +605,8 @@ struct holdfast_history {
     const char *cursor;
     uint32_t limit; /* The most changes in one page.  0 means the node's default, 1,000. */
     bool keys_only;
-    /* If set, only keys that match this pattern, as in struct holdfast_range.  Not with `key`. */
+    /* If set, only changes to keys that match this pattern are returned.  The syntax is that of
+     * `holdfast_range.match`.  It is an error to set both `match` and `key`. */
     struct holdfast_bytes match;
 };
 #define HOLDFAST_HISTORY_INIT                                                                      \
@@ -872,18 +878,20 @@ struct holdfast_watch {
             false, false, 0, NULL, NULL, 0, { NULL, 0 }                                            \
     }
 
-/* Calls `watch->changed` for each change.  Blocks until that callback returns false (the result is
- * then HOLDFAST_OK), or until no node can continue the watch (an error).  The call's timeout limits
- * each search for a node, not the whole watch.
+/* Calls `watch->changed` for each change, and blocks until the watch ends.  If the callback returns
+ * false, the watch ends with HOLDFAST_OK.  If no node can continue the watch, it ends with an
+ * error.  The timeout in `call` limits each search for a node, not the whole watch.
  *
  * If a connection breaks, the watch resumes on another node, and no change is lost or repeated.
- * There is one exception: if it breaks while the existing keys that `watch->initial` asks for are
- * being delivered, those keys are delivered again.
+ * But if the existing keys (`watch->initial`) were still being delivered, those keys are delivered
+ * again.
  *
  * The result's `revision` is the last revision that was delivered completely.  To resume later, set
- * `from_revision` to that revision plus 1, and `timeline` to the `timeline` of the last change
- * received.  HOLDFAST_COMPACTED means that the changes are no longer kept, or that the cluster was
- * restored or rebuilt.  In that case, start a new watch with `initial`. */
+ * `watch->from_revision` to that revision plus 1, and copy `watch->timeline` from the last change
+ * that the callback received.
+ *
+ * The error HOLDFAST_COMPACTED means that the changes are no longer kept, or that the cluster was
+ * restored or rebuilt.  In that case, start a new watch with `watch->initial` set. */
 struct holdfast_result *holdfast_watch(struct holdfast *db, const struct holdfast_watch *watch,
                                        const struct holdfast_call *call);
 

@@ -44,11 +44,14 @@ enum command_type {
      * cannot have an idempotency key. */
     COMMAND_KEEP_LEASE = 12,
     COMMAND_EDIT_AUTH = 13, /* Makes one change to users or roles (struct auth_edit). */
-    /* Records that a lease is being kept alive in this term.  Keepalives themselves are not logged.
-     * Without this record, a later leader would assume that the lease got no keepalives in this
-     * term, and would end it too early.  So the leader logs this command before it answers the
-     * lease's first keepalive of the term.  For a key's own lease, every keepalive is logged with
-     * this command, which then restarts the time to live. */
+    /* Records that a lease is being kept alive in this term.  The leader logs this command before
+     * it answers the lease's first keepalive of the term, and does not log the further keepalives.
+     * A new leader shortens a lease by the time that it has certainly gone without a keepalive.
+     * Without this record, the new leader would count this term as such time, and end the lease too
+     * early.
+     *
+     * A key that was put with a time to live has a lease of its own.  For such a lease, every
+     * keepalive is logged with this command, which restarts the time to live. */
     COMMAND_RENEW_LEASE = 14,
     COMMAND_UNUSED = 15,          /* No command has this number. */
     COMMAND_BACKUP_VERIFIED = 16, /* Records the time at which a client has verified a backup. */
@@ -56,12 +59,14 @@ enum command_type {
      * clients can have seen before the recovery. */
     COMMAND_JUMP = 17,
     COMMAND_IMPORT = 18, /* Applies one step of an import from etcd (struct import_step). */
-    /* Sets the two limits on space.  The quota caps the size of the current keys and values.  The
-     * charge limit protects the disks: each write is "charged" the most disk space that it may
-     * need, and the running total of those charges must stay within the limit. */
+    /* Sets the quota and the charge limit.  The quota caps the size of the current keys and values.
+     * The charge limit keeps the disks from filling up.  A write's "charge" is the most disk space
+     * that the write may need, and the charge limit caps the sum of the charges of all writes so
+     * far. */
     COMMAND_LIMITS = 19,
-    /* Deletes the first keys whose own time to live has run out by this entry's lease clock.  If
-     * there are none, the entry only records that time has passed. */
+    /* Deletes keys that were put with a time to live and have expired, up to a limit per entry.
+     * Expiry is judged by the lease clock, a replicated time that the log entries advance.  If no
+     * key has expired, the entry only advances that clock. */
     COMMAND_EXPIRE = 20,
     COMMAND_TYPES,
     /* Upgrade tests use this type to simulate a command from a future release.  Only test builds
@@ -105,15 +110,16 @@ struct command {
      * array that the caller passed to command_decode. */
     uint32_t n;
     struct kv_op *ops;
-    /* True if the program fails with ERR_NOT_READY unless its guards hold, or its pops find keys
-     * (command_program.h). */
+    /* True for a program whose client waits until it can succeed (?wait=).  The program then fails
+     * with ERR_NOT_READY, and changes nothing, if what it waits for is still missing: for example,
+     * a condition is false, or a queue is empty.  command_program.h has the exact rule. */
     bool must_be_ready;
     struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
     uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
     uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */
-    /* The two limits that a COMMAND_LIMITS sets, in bytes.  Each write is charged the most disk
-     * space that it can need, and `charge_limit` caps the sum of all charges so far.  `quota` caps
-     * the size of the current keys and values. */
+    /* The two limits that a COMMAND_LIMITS sets, in bytes.  `quota` limits the size of the current
+     * keys and values.  `charge_limit` protects the disks: each write adds its worst-case disk
+     * usage to a running total, and this is the limit for that total. */
     uint64_t charge_limit, quota;
     struct import_step import;
     /* A COMMAND_SET_LEASE fills all of `lease`, a COMMAND_END_LEASE fills `id` and `granted`, and

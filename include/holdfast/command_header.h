@@ -9,8 +9,8 @@
 #include <holdfast/command_idempotency.h>
 #include <holdfast/slice.h>
 
-/* Returns a copy of the command whose header says who has requested it.  The copy may be larger
- * than COMMAND_SIZE_MAX.
+/* Returns a copy of `command`, with the requester's identity added to the header.  The copy may be
+ * larger than COMMAND_SIZE_MAX.
  *
  * `token` is the id of the requester's token or user account.  Each node checks the requester's
  * permissions when it applies the command.  A `token` of 0 skips that check, and means that a node

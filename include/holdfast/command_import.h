@@ -28,13 +28,14 @@ enum import_action {
      * on.  By sending this step, the importer confirms that the keys imported so far equal etcd's
      * keys at `revision`. */
     IMPORT_APPEND,
-    /* Marks every lease to be removed together with its last key.  The importer then sends
-     * IMPORT_SET_LEASES, which takes that mark off the leases that still exist in etcd. */
+    /* Turns every lease into a placeholder, which lasts only as long as it has keys.  The importer
+     * then sends IMPORT_SET_LEASES, which turns the leases that still exist in etcd back into
+     * ordinary ones. */
     IMPORT_RESET_LEASES,
     IMPORT_SET_LEASES,
     /* Ends the import session and admits clients again.  `revision` must be the store's current
-     * revision.  The step also fails if the store is not empty and is not yet an exact copy of
-     * etcd's keys at that revision. */
+     * revision.  The store must either be empty, or be an exact copy of etcd's keys at that
+     * revision, as confirmed by an IMPORT_APPEND. */
     IMPORT_FINISH,
 };
 

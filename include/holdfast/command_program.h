@@ -12,10 +12,15 @@
  * A program is atomic.  A KV_GUARD sees the state as it was before the program began.  Every other
  * operation sees the effects of the operations before it.
  *
- * The program of a request that waits (?wait=) has the flag `must_be_ready`.  If such a program
- * begins with a guard, it is *ready* if all its guards hold.  Otherwise it is ready if each of its
- * pops finds a key.  A program that is not ready fails with ERR_NOT_READY, changes nothing, and
- * stores no result under its idempotency key. */
+ * A client can ask the node to hold a request until its program is *ready* (?wait=).  Such a
+ * program has the flag `must_be_ready`.  Its first operation decides what "ready" means:
+ *
+ *   first operation   the program is ready if
+ *   KV_GUARD          all its guards hold
+ *   any other         each KV_POP, which takes a key from a queue, finds a key
+ *
+ * If the program runs before it is ready, it fails with ERR_NOT_READY.  It then changes nothing,
+ * and stores no result under its idempotency key. */
 #ifndef HOLDFAST_COMMAND_PROGRAM_H
 #define HOLDFAST_COMMAND_PROGRAM_H
 
@@ -38,17 +43,21 @@ enum kv_op_type {
     KV_REVERT = 7,
     /* This is not an operation.  It is the result type of a command that imports keys from etcd. */
     KV_IMPORT = 8,
-    /* Adds an item to a queue, which is a set of keys with a common prefix.  The field `key` holds
-     * that prefix.  The item's key is the prefix, followed by the transaction's revision and by
-     * this operation's index in the transaction.  If necessary, padding after the prefix makes the
-     * key sort after all other keys of the queue. */
+    /* Adds an item to the end of a queue, which is a set of keys with a common prefix.  The field
+     * `key` holds that prefix.  The item's key is the prefix, followed by the transaction's
+     * revision and by this operation's index in the transaction.  The queue may already have a key
+     * that sorts later, such as one that was named by hand.  Padding is then inserted after the
+     * prefix, so that the item's key still sorts last. */
     KV_APPEND = 9,
     /* Takes an item from a queue: deletes and returns the first key with the prefix in `key`.  If
-     * `to` is set, the item is not deleted.  Instead, the operation marks the item as taken, by
-     * creating a key with a lease: `to`, followed by the item's whole key. */
+     * `to` is set, the item stays in the queue, and the operation creates a leased key that marks
+     * the item as taken.  For example, if `to` is "taken/", the marker for "jobs/1" is
+     * "taken/jobs/1". */
     KV_POP = 10,
-    /* Restarts a key's expiry, so that the key expires after `ttl_ms`.  This creates no new
-     * revision, unless the key has no lease: it then gets the own lease `lease`, by a put. */
+    /* Makes a key expire `ttl_ms` from now.  If the key already has a time to live of its own, only
+     * its deadline moves, and no revision is created.  If the key has no lease, it is written again
+     * with the same value, and attached to a new lease with the id `lease`.  That write creates a
+     * revision. */
     KV_TOUCH = 11,
 };
 /* KV_APPEND builds a new key by adding a suffix such as "00000000000000000064-00002" to a prefix.
@@ -114,8 +123,9 @@ struct kv_op {
          * taken.  The pop picks the first item that is not yet taken, and marks it by creating a
          * key under this prefix. */
         struct slice to;
-        /* If not empty, a list (kv_op_is_list) returns one item with revision 0 for all keys that
-         * are equal up to this delimiter.  struct list_query has an example. */
+        /* If not empty, a list (kv_op_is_list) groups keys into folders, like a directory listing.
+         * With the prefix "a/" and the delimiter "/", the keys "a/b/1" and "a/b/2" yield the single
+         * item "a/b/", whose revision is 0. */
         struct slice delimiter;
     };
     union {
@@ -140,18 +150,20 @@ struct kv_op {
      *     after this revision, for example since the client's dry run.  0 turns this check off. */
     uint64_t revision;
 
-    /* The id of the lease to attach the key to, or 0 for none.  KV_ADD uses the lease only if it
-     * creates the key, or if it has a `ttl_ms` and the key has no lease.  A KV_POP with `to` set
-     * requires a lease.  That pop creates a key that marks the item as taken, and attaches this key
-     * to the lease. */
+    /* The id of the lease to attach the key to, or 0 for none.  Two operations have special rules:
+     *   - KV_ADD attaches a key that it creates.  It attaches an existing key only if that key has
+     *     no lease and `ttl_ms` is set.
+     *   - KV_POP with `to` set requires a lease.  It creates a key that marks the item as taken,
+     * and attaches that new key. */
     uint64_t lease;
     /* If `ttl_ms` is not 0, the operation creates a lease for this key alone, with the id `lease`
      * and this time to live.  If `ttl_ms` is 0, `lease` must be 0 or the id of an existing lease.
-     * A KV_TOUCH creates the lease only if the key has none.  Otherwise `ttl_ms` is the new time to
-     * live of the key's own lease. */
+     *
+     * A KV_TOUCH of a key that already has a lease of its own creates no new lease.  It restarts
+     * the existing one with `ttl_ms` as the time to live. */
     uint64_t ttl_ms;
-    /* If set, the key keeps its current value or its current lease.  `keep_value` requires
-     * CONDITION_EXISTS. */
+    /* With `keep_value`, the key keeps its current value, and the operation must have
+     * CONDITION_EXISTS.  With `keep_lease`, the key keeps its current lease. */
     bool keep_value, keep_lease;
 
     /* A KV_ADD whose sum is below `min` or above `max` fails with ERR_OUT_OF_RANGE.  Each bound
@@ -159,11 +171,13 @@ struct kv_op {
     bool has_min, has_max;
     int64_t min, max;
 
-    /* If set, a KV_GET may return a position in the history instead of data.  The requester then
-     * reads the data at that position itself, so that a large read does not delay applying the log.
-     * That always happens for a prefix, a range, or a get with `as_of`.  For a single key, it
-     * happens if the value would make the result too large.  A deferrable get has no size limit,
-     * and cannot have a condition. */
+    /* If true, a KV_GET may be deferred, so that a large read does not delay applying the log.  The
+     * result of a deferred get has no data.  It only says at which point in the history to read,
+     * and the requester reads the data afterwards.  A get of a prefix or a range, or with `as_of`,
+     * is always deferred.  Any other get is deferred only if its value would make the result too
+     * large.
+     *
+     * A deferrable get has no size limit, and cannot have a condition. */
     bool deferrable;
     /* For a KV_REVERT, the revision to restore, which must not be 0.  For a `deferrable` KV_GET,
      * the past revision to read at, or 0 to read the current state. */
@@ -192,8 +206,9 @@ static inline bool kv_op_writes(const struct kv_op *op)
            ((op->type == KV_REVERT || op->type == KV_POP) && !op->dry_run);
 }
 
-/* Returns the type of the operations that decide whether the program `ops` is ready: KV_GUARD or
- * KV_POP.  The program has `n` operations. */
+/* A program that waits (?wait=) runs only once its guards hold, or once its pops find keys.
+ * Returns which of the two applies to the `n` operations in `ops`: KV_GUARD if they begin with a
+ * guard, and otherwise KV_POP. */
 static inline enum kv_op_type program_awaited_type(const struct kv_op *ops, uint32_t n)
 {
     return n > 0 && ops[0].type == KV_GUARD ? KV_GUARD : KV_POP;
@@ -226,8 +241,9 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
  * is invalid or the command is too large. */
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
-/* Returns a copy of the encoded program `command` in which the flag `must_be_ready` is set or
- * cleared.  The command may have a header, which is copied too. */
+/* Returns a copy of `command`, an encoded transaction, with its flag `must_be_ready` set to the
+ * given value.  The top of this file explains the flag.  If `command` begins with a header, the
+ * copy has the same header. */
 struct blob *command_encode_must_be_ready(struct slice command, bool must_be_ready);
 /* Returns true if the command is a program with the flag `must_be_ready`.  Only the first bytes are
  * examined, so the command may still be invalid. */

@@ -17,9 +17,9 @@
 
 /* The result of one operation.  Fields that its `type` does not use are zero.
  *
- * Granting or renewing a lease also gives a result of type KV_SET, with the same encoding.  The
- * unions below give the reused fields their names for a lease, such as `lease_id` for
- * `revision`. */
+ * Granting or renewing a lease has no result type of its own.  It uses KV_SET, and stores its
+ * values in the fields of a KV_SET.  The unions below give those fields a second name: for example,
+ * `lease_id` is stored in place of `revision`. */
 struct kv_result {
     enum kv_op_type type;
     bool holds; /* True if the comparison of a KV_GUARD held. */
@@ -65,11 +65,11 @@ struct kv_result {
     /* After a KV_SET, KV_ADD, KV_TOUCH or KV_GET of one key with its own time to live, this is the
      * time until the key expires, and at least 1.  Otherwise it is 0. */
     uint64_t left_ms;
-    /* The id of the own lease that `left_ms` describes.  This field is left out when the result is
-     * encoded. */
+    /* A key with its own time to live has a lease to itself.  This is the id of that lease whenever
+     * `left_ms` is set.  This field is not part of the encoded result. */
     uint64_t own_lease;
-    /* If a KV_GET has set `deferred`, it returns no items.  The requester must then read the keys
-     * itself, at this point in the history (a revision and a change within it). */
+    /* The point in the history (a revision and a change within it) at which the requester must read
+     * the keys of a deferred KV_GET.  Such a get sets `deferred`, and returns no items itself. */
     struct kv_position view;
     /* The bytes that the operation returns.  All results of a command together have at most
      * BATCH_RESULT_MAX bytes.
@@ -115,15 +115,18 @@ struct command_result {
     /* True if the write was a retry: this whole result was stored by an earlier log entry with the
      * same idempotency key. */
     bool replayed;
-    /* After an error, the index of the operation that failed.  After ERR_NOT_READY, only the
-     * operations of program_awaited_type are counted: 1 names the second guard or the second
-     * pop. */
+    /* After an error, the index of the operation that failed.
+     *
+     * ERR_NOT_READY means that a guard was false or a pop found no key.  For that error, the index
+     * counts only operations of the failed operation's type.  For example, if the last operation of
+     * "pop, set, pop" finds no key, the index is 1 and not 2. */
     uint32_t failed_op;
     /* With ERR_CONDITION_FAILED, the current revision of the key whose condition failed, or 0 if
      * the key is absent. */
     uint64_t failed_revision;
-    /* If a KV_ADD has failed with ERR_OUT_OF_RANGE, the time until its key expires.  It is 0 if the
-     * key has no time to live of its own. */
+    /* With ERR_OUT_OF_RANGE from a KV_ADD, the time until the operation's key expires, or 0 if the
+     * key has no time to live of its own.  A client that uses the key as a rate limiter learns from
+     * this when to try again. */
     uint64_t failed_left_ms;
     /* The number of `results`.  A successful transaction has one result for each operation,
      * including skipped ones.  Any other command has a single result, of this type:

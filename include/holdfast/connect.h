@@ -37,10 +37,12 @@ struct connect {
             .at = offsetof(type, member.insecure), .groups = set                                   \
     }
 
-/* Opens a client handle in *out.  Settings that no flag has set in `connect` are first filled in
- * from the environment or the user's profile.  Those strings live until the process exits.  The
- * settings are also copied to `options`.  Returns COMMAND_OK, or prints an error and returns the
- * exit status. */
+/* Opens a client handle in *out.  Returns COMMAND_OK, or prints an error and returns the exit
+ * status.
+ *
+ * `connect` holds the settings from the command line.  The function fills in the missing settings
+ * from the environment or the user's profile, with strings that live until the process exits.  It
+ * then copies the settings to `options`, and opens the handle with those options. */
 int connect_open(struct connect *connect, struct holdfast_options *options, struct holdfast **out);
 
 /* Returns true if the response came from a server other than Holdfast: it is a 404 without one of

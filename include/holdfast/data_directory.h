@@ -57,9 +57,12 @@ void data_directory_close(struct data_directory *dir);
  * owner, so that it creates no files that belong to root.  If the directory does not exist yet, the
  * owner of its parent is used.  Call this before using the directory or starting a thread. */
 MUST_CHECK enum err data_directory_act_as_owner(const char *path, char *message);
-/* Makes room for a start on a full disk.  If a file system snapshot shares a data file's blocks,
- * even opening that file may need new blocks.  This function then frees the blocks that were
- * preallocated beyond the file's end.  Call it before reading the directory. */
+/* Frees disk space, so that the node can start on a full disk.  Call it before reading the
+ * directory.
+ *
+ * If a file system snapshot shares the blocks of the log's or the state's data file, even opening
+ * that file may need new blocks.  So for each shared file, this function frees the blocks that were
+ * preallocated beyond the file's end. */
 void data_directory_prepare_start(const char *path);
 /* Reads the identity of the data directory `path` without locking it.  Returns ERR_NOT_FOUND if the
  * directory holds no node yet.  The errors ERR_IO, ERR_CORRUPT and ERR_FOREIGN come with a
@@ -81,10 +84,12 @@ struct adoption {
     void *arg;
     /* The size of LMDB's map while the callbacks run.  0 selects the default size. */
     uint64_t state_map_bytes;
-    /* An optional callback that applies later log entries to the copy of the backup.  It runs
-     * before `edit`, while the state still has the old cluster's members, and must also wait until
-     * its writes are durable.  It sets *last to the last entry that it has applied.  It may change
-     * the new cluster's id, in the identity that was passed to data_directory_restore. */
+    /* An optional callback that applies later log entries to the restored state, and sets *last to
+     * the last entry applied.  It must not return until its writes are durable.  It runs before
+     * `edit`, so the state still has the old cluster's members.
+     *
+     * The callback may also change the cluster id in the identity that was passed to
+     * data_directory_restore. */
     enum err (*replay)(void *arg, struct state_store *state, struct raft_position *last);
 };
 
@@ -100,10 +105,12 @@ struct restore_announcement {
     /* How many of the path's last components had to be created as directories. */
     unsigned directories_made;
 };
-/* Marks the directory `path` as awaiting a restore, so that a node started there does not create an
- * empty cluster.  Calls data_directory_act_as_owner, and then creates the directory with the marker
- * file RESTORING_FILE in it.  Call this before verifying the backup, because verifying can take
- * long.  Returns ERR_FOREIGN if `path` already holds a node's data. */
+/* Creates the directory `path` if necessary, and puts the marker file RESTORING_FILE in it.  A node
+ * that finds the marker does not create an empty cluster there.  Returns ERR_FOREIGN if `path`
+ * already holds a node's data.  As a side effect, calls data_directory_act_as_owner first.
+ *
+ * Call this function before verifying the backup.  Verifying can take minutes, and if the restore
+ * is interrupted meanwhile, the marker must already exist. */
 MUST_CHECK enum err
 data_directory_announce_restore(const char *path, struct restore_announcement *out, char *message);
 /* Removes what data_directory_announce_restore has created.  Call this if the backup turns out to
@@ -112,7 +119,8 @@ data_directory_announce_restore(const char *path, struct restore_announcement *o
 void data_directory_withdraw_restore(const char *path, const struct restore_announcement *made);
 
 /* Atomically creates the data directory `path` from the backup `file`.  The new log is empty, and
- * begins after the backup's index and term, or after the last entry that was replayed.
+ * begins after the backup's index and term.  If the callback `adopt->replay` applies later log
+ * entries to the backup, the new log begins after the last of those entries instead.
  *
  * `identity` describes the new node.  The function gives the directory a new random id, and stores
  * it in identity->incarnation.  The restored state belongs to the cluster named in `identity`, and

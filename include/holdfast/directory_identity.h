@@ -16,8 +16,9 @@ struct identity {
     /* A random id for this data directory, generated at its creation.  It lets other nodes notice
      * that a member's directory was wiped. */
     unsigned char incarnation[INCARNATION_SIZE];
-    /* True if `incarnation` was generated before the directory was created.  A joining node does
-     * that, because its request to join includes the id.  This flag is not stored on disk. */
+    /* True if `incarnation` is already filled in, so that creating the directory must not generate
+     * a new one.  A joining node picks its incarnation early, because its request to join must
+     * include it.  This flag is not stored on disk. */
     bool incarnation_chosen;
     bool witness; /* True for a member that votes but stores no data.  This never changes. */
     char name[NODE_NAME_MAX + 1];

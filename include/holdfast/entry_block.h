@@ -23,8 +23,9 @@ enum { ENTRY_SIZE_BYTES = 4 };
 
 /* A place in the log of one cluster, directly after the entry `index`.
  *
- * The first three fields are not enough to identify the log.  If a backup is restored twice on the
- * same machines, both clusters have the same id and timeline, and then write different entries. */
+ * If a backup is restored twice on the same machines, both clusters have the same `cluster` and
+ * `timeline`, but write different entries at the same indexes.  `fingerprint` tells those two logs
+ * apart. */
 struct log_place {
     uint64_t cluster, timeline;
     raft_index index;
@@ -42,12 +43,14 @@ struct entry_block {
     uint64_t time_ms; /* The node's wall clock. */
     raft_index applied;
     struct moment latest; /* The revision at the index `applied`, and that revision's time. */
-    /* The state's digest at the index `applied`, or 0 if the next entry was partly applied. */
+    /* The state's digest at the index `applied`.  It is 0 if the node was in the middle of applying
+     * the next entry, and so had no digest for `applied`. */
     uint64_t digest;
     uint64_t cluster_version;
     uint64_t protections; /* The node's security settings, as bits of enum recorded_protection. */
 
-    /* The place after the last entry.  The decoder sets this field, and the encoder ignores it. */
+    /* The position in the log directly after the block's last entry, where the next block begins.
+     * The decoder computes this field, and the encoder ignores it. */
     struct log_place end;
 };
 

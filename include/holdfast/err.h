@@ -61,8 +61,8 @@ enum err {
     ERR_WITNESS,
     ERR_TIMEOUT,
     ERR_INTERNAL,
-    /* The condition of a request that waits (?wait=) does not hold yet.  The node continues to
-     * wait, so clients never see this error. */
+    /* A request with ?wait= has found that its condition does not hold yet.  The node keeps the
+     * request waiting, so clients never see this error. */
     ERR_NOT_READY,
     /* The remaining errors come from the storage and from start-up.  Clients never see them. */
     ERR_NOT_FOUND, /* A stored record, a file or a directory does not exist. */

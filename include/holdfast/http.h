@@ -43,16 +43,17 @@ struct http_header {
 };
 
 /* The server calls an http_cancel_fn, from the event loop, when it wants to abandon a request that
- * the handler has not answered yet.  For HTTP/1, it does so only after the request has waited for
- * `evict_after_ms`, unless the handler has called http_request_notice_hang_up.
+ * the handler has not answered yet.  The handler must still reply to the request, whatever the
+ * callback returns.
  *
  * HTTP_HUNG_UP means that the client has disconnected.  Return true to let the server close the
  * connection.
  *
  * HTTP_CONNECTION_NEEDED means that the server is at its connection limit.  Return true to promise
- * a response soon, even if that response is an error.
+ * a response soon, even an error.  Return false to let the request keep waiting.
  *
- * In both cases the handler must still reply to the request. */
+ * For HTTP/1, the server makes neither call until the request has waited for `evict_after_ms`.  To
+ * get HTTP_HUNG_UP without that delay, call http_request_notice_hang_up. */
 enum http_cancel_reason { HTTP_HUNG_UP, HTTP_CONNECTION_NEEDED };
 typedef bool http_cancel_fn(void *arg, struct http_request *request, enum http_cancel_reason why);
 
@@ -294,8 +295,9 @@ uint64_t http_request_address_client(const struct http_request *request);
  * (budget.h).  Does nothing if `client` is anonymous. */
 void http_request_set_client(struct http_request *request, uint64_t client);
 /* Makes the server report HTTP_HUNG_UP (see http_cancel_fn) as soon as the client closes the
- * connection or its sending side, instead of after `evict_after_ms`.  Use this function if the
- * request may take effect long after its arrival. */
+ * connection or its sending side, instead of after `evict_after_ms`.  Use this for a request that
+ * waits before it takes effect.  For example, a waiting pop must not take a job from a queue for a
+ * client that has gone. */
 void http_request_notice_hang_up(struct http_request *request);
 /* Marks the request's connection as belonging to a cluster member.  From now on the connection is
  * read at normal priority and is exempt from the memory limit.  When the server reaches its

@@ -37,8 +37,9 @@ struct http_client_request {
     /* True to accept a certificate for any host name.  The caller must then check the name with
      * tls_matches_host. */
     bool any_host;
-    /* True to use TCP segments of the normal size.  If false, both sides send segments of at most
-     * 536 bytes, which also pass a link whose MTU is misconfigured. */
+    /* True to use TCP segments of the normal size.  If false, both sides limit their segments to
+     * 536 bytes.  Such small segments get through even if a misconfigured MTU makes the network
+     * drop large packets. */
     bool full_segments;
     const char *method, *path;
     const char *headers; /* Extra header lines, each ending in CRLF, or "" if there are none. */

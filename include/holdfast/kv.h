@@ -70,8 +70,9 @@ enum { KV_ITEM_OVERHEAD = 40 };
 
 /* These three functions append a copy of their second argument to `page`.
  *
- * The page records the size of each item's value.  That is normally the size of `value`.  If
- * `value` is empty, the item's field `value_size` is recorded instead. */
+ * An item may be added without its value, as in a read of keys only.  Leave `item->value` empty and
+ * set `item->value_size`, and the page still records how large the value is.  If `item->value` is
+ * not empty, `item->value_size` is ignored. */
 void kv_page_add(struct kv_page *page, const struct kv_item *item);
 void kv_page_add_change(struct kv_page *page, const struct kv_change *change);
 void kv_page_append(struct kv_page *page, struct slice encoded);

@@ -40,8 +40,8 @@ enum {
     BATCH_OPS_ORDINARY = 1024,
     /* Up to this many operations, a batch counts as only moderately expensive. */
     BATCH_OPS_MODERATE = 4 * 1024,
-    /* The most moderately expensive writes that the leader proposes together.  Together they may
-     * read about as much as one write at the limit PROGRAM_READ_MAX. */
+    /* The leader proposes moderately expensive writes in groups of at most this many.  A full group
+     * may read about PROGRAM_READ_MAX in total, which is the limit for a single expensive write. */
     MODERATE_GROUP_MAX = 32,
     /* The maximum total size of the data that the gets and lists of one batch may return. */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024,
@@ -69,8 +69,8 @@ enum {
     /* The most leases in a cluster.  Keys with their own time to live do not count. */
     LEASES_MAX = 256 * 1024,
     LEASE_TTL_MIN_MS = 1000,
-    /* The id of a key's own lease has a sequence number in its high bits, and this many random bits
-     * (own_lease_id). */
+    /* A put with a time to live creates a lease for its key alone.  This many low bits of that
+     * lease's id are random.  The bits above them hold a sequence number (own_lease_id). */
     OWN_LEASE_RANDOM_BITS = 32,
     /* A lock's keys consist of its name plus a lease id, so the name must leave room for the id. */
     LOCK_NAME_MAX = KEY_SIZE_MAX - 32,
@@ -83,9 +83,10 @@ enum {
     /* The maximum number of idempotency keys that the cluster stores, each with the result of its
      * write. */
     IDEMPOTENCY_KEYS_MAX = 256 * 1024,
-    /* The total size of the stored idempotency keys and their results.  The last result that is
-     * stored may take the total above this limit.  The limit applies twice: to the results that
-     * return more than IDEMPOTENCY_SMALL_DATA_MAX bytes of keys and values, and to all others. */
+    /* The total size of the stored idempotency keys and their results.  Results are counted in two
+     * groups, and each group may use this much.  One group has the results with more than
+     * IDEMPOTENCY_SMALL_DATA_MAX bytes of keys and values, and the other has the rest.  The last
+     * result that is stored may take its group above the limit. */
     IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024,
     IDEMPOTENCY_SMALL_DATA_MAX = 1024,
     IDEMPOTENCY_WINDOW_MAX_MS = 7 * 24 * 3600 * 1000,
@@ -105,8 +106,9 @@ enum {
     /* The upper limit for a watch's heartbeat interval, and for the parameter ?wait= of any
      * request. */
     WATCH_WAIT_MAX_MS = 10 * 60 * 1000,
-    /* The most comparisons and operations in a batch or transaction that waits (?wait=).  The node
-     * compares each pop of such a request with all operations before the pop. */
+    /* The most comparisons and operations in a batch or transaction that waits (?wait=).  The limit
+     * is low because the cost is quadratic: the node checks each pop against all operations before
+     * it. */
     WAITING_OPS_MAX = 256,
 
     /* ---- roles, tokens and logins */
@@ -187,9 +189,9 @@ enum {
     LOG_KEEP_BYTES_MAX = 256 * 1024 * 1024,
     /* A snapshot is sent in pieces of at most this size, one in each message. */
     SNAPSHOT_CHUNK_MAX = 1024 * 1024,
-    /* A node that cannot send a snapshot at the moment tells the follower to wait this long.  A
-     * follower that is told to wait this long or longer sends its next request to another node, if
-     * there is one. */
+    /* A node that cannot send a snapshot at the moment tells the follower to retry after this time.
+     * The follower takes any delay of at least SNAPSHOT_RETRY_MS as a sign to ask another node
+     * next, if there is one. */
     SNAPSHOT_RETRY_MS = 500,
     /* A node that is still creating the requested snapshot tells the follower to wait this long.
      * This must be less than SNAPSHOT_RETRY_MS, so that the follower asks the same node again. */
@@ -198,9 +200,9 @@ enum {
 
 /* The longest time to live of a lease is about 285 years, as in etcd. */
 #define LEASE_TTL_MAX_MS 9000000000000ULL
-/* The time to live for a key that is restored from the history after its lease has ended.  The
- * lease's original time to live is no longer known by then.  `holdfast restore` has a flag to
- * choose another time. */
+/* A restore to an earlier moment can bring back a key whose lease ended after that moment.  The
+ * history does not record that lease's time to live, so the key gets this one.  `holdfast restore
+ * --unknown-ttl` chooses another time. */
 #define LEASE_TTL_UNKNOWN_MS (60 * 1000ULL)
 /* After a restore, the cluster's revision jumps ahead, so that no revision number is used twice.
  * This is the highest revision that it may jump to.  The limit is low enough for clients in Lua and

@@ -1,9 +1,9 @@
 /* lock_key.h - builds and parses the keys of distributed locks.
  *
  * As in etcd, each client that holds or waits for the lock NAME creates the key NAME/LEASE, where
- * LEASE is the id of its lease in hexadecimal.  The key's name is what identifies that client.  The
- * lease that the key is attached to cannot serve for this, because overwriting the key can attach
- * it to another lease, or to none. */
+ * LEASE is the id of the client's lease in hexadecimal.  To find out whose key it is, parse LEASE
+ * from the key's name.  Do not rely on the lease that the key is attached to: a put can attach the
+ * key to another lease, or to none. */
 #ifndef HOLDFAST_LOCK_KEY_H
 #define HOLDFAST_LOCK_KEY_H
 

@@ -75,8 +75,9 @@ enum { LOG_RECURRENCE_QUIET_MS = 2 * 60 * 1000 };
 #define log_recurring(level, sentence, ...) \
     (log_note_recurrence(sentence), log_write(level, sentence, __VA_ARGS__))
 void log_note_recurrence(const char *sentence);
-/* Logs the end of each problem that log_recurring has not reported for LOG_RECURRENCE_QUIET_MS.
- * Call this regularly, with the time of the monotonic clock. */
+/* Logs a line for each recurring problem that has stopped.  A problem counts as stopped once
+ * LOG_RECURRENCE_QUIET_MS have passed since its last log_recurring.  Call this regularly, with the
+ * time of the monotonic clock. */
 void log_ended_recurrences(uint64_t now_ms);
 
 #endif

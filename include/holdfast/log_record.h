@@ -23,9 +23,10 @@ enum {
 #define RECORD_ELAPSED_MAX_MS ((UINT64_C(1) << 48) - 1)
 
 /* How expensive a log entry is allowed to be when it is applied.  A write is first proposed as
- * NOT_EXPENSIVE.  If it exceeds the limits of that class, it changes nothing, and the leader
- * proposes it again as MODERATELY_EXPENSIVE, and then if necessary in one of the other classes.
- * The leader pauses between such entries (docs/internals/WORK.md). */
+ * NOT_EXPENSIVE.  A write that exceeds the limits of its class changes nothing, and the leader
+ * proposes it again in a higher class: first MODERATELY_EXPENSIVE, then EXPENSIVE_READS or
+ * EXPENSIVE_RESULTS.  The leader pauses between expensive entries, so that they do not hold up
+ * other writes (docs/internals/WORK.md). */
 enum write_cost {
     EXPENSIVE_READS,   /* The entry may read as much as any transaction is allowed to. */
     EXPENSIVE_RESULTS, /* The entry reads moderately, but may return many bytes. */
@@ -45,9 +46,10 @@ struct record {
      * and empty for RAFT_NOOP. */
     struct slice payload;
     enum write_cost cost;
-    /* How long the leader had had the previous entry when it proposed this one, by its monotonic
-     * clock; at most RECORD_ELAPSED_MAX_MS.  Applying the entry advances the lease clock by this
-     * much (statemachine_lease_clock). */
+    /* The time from when the leader added the previous entry to its log until it proposed this
+     * entry.  It is measured by the leader's monotonic clock, and capped at RECORD_ELAPSED_MAX_MS.
+     * Every node adds up these times to get the clock by which leases expire
+     * (statemachine_lease_clock). */
     uint64_t elapsed_ms;
 };
 

@@ -127,8 +127,8 @@ struct log_store_ops {
      * statistics is true for a second.  The call is ignored while the data file is being replaced.
      *
      * `allocated_bytes` is the size of the store's blocks minus a small reserve that the store
-     * keeps for itself.  A new file has no blocks for that reserve yet, so its `allocated_bytes`
-     * may be less than the bytes in use. */
+     * keeps for itself.  The reserve is subtracted even from a new file, which has blocks only for
+     * its data.  A new file may therefore report fewer bytes allocated than in use. */
     void (*allocate)(struct log_store *, uint64_t bytes);
     void (*stats)(struct log_store *, struct log_stats *out);
     /* Writes the queued jobs for which there is space, and frees the store.  No callbacks are

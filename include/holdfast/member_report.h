@@ -10,8 +10,8 @@
  * bytes that it adds to a member's state file.  The leader admits only writes whose charges the
  * members can store (docs/internals/SPACE.md). */
 struct space_report {
-    /* The state keeps a running total of the charges of all writes ever made.  The member has
-     * allocated enough disk blocks for that total to grow to this value. */
+    /* The member has allocated enough disk blocks to store writes until the sum of their charges
+     * reaches this limit.  The sum covers all writes ever made, not only the new ones. */
     uint64_t charge_limit;
     /* How many more bytes the member's state file has room for, as of its last flush.  Writes that
      * are applied but not yet flushed will use some of this room. */

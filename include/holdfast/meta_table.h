@@ -16,14 +16,14 @@ struct meta_put {
 /* This row of the state's `meta` table holds the cluster version of the last applied
  * configuration. */
 #define META_CLUSTER_VERSION "cluster_version"
-/* The digest is the checksum of the whole state.  This row of the state's `meta` table holds one
- * summand of the digest: the checksum of the other replicated rows in `meta`.  If this row is
- * missing, the summand is 0. */
+/* The checksum of the whole state (the digest) is the sum of two numbers.  One covers the tables.
+ * The other covers single replicated values such as the quota (meta_digest_of).  This row of the
+ * state's `meta` table holds the second number.  A missing row counts as 0. */
 #define META_DIGEST "meta_digest"
-/* A flush may happen in the middle of a large log entry.  The usual `meta` rows for the key count
- * and the digest then still describe the state before that entry, and do not match the tables.
- * These two rows hold the key count and the digest that do match, with the written part of the
- * entry included.  They exist only while an entry is partly written. */
+/* A flush can store a large log entry that is only partly applied.  The tables then contain some of
+ * the entry's changes, while the normal key count and digest in `meta` are still those from before
+ * the entry.  These two rows hold the key count and the digest of what the tables really contain.
+ * They exist only while an entry is partly stored. */
 #define META_UNFINISHED_KEYS "unfinished_keys"
 #define META_UNFINISHED_DIGEST "unfinished_digest"
 

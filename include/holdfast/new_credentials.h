@@ -9,10 +9,12 @@
 
 /* Returns a random id for a token or a lease.  The id is positive even as a signed number. */
 uint64_t random_id(void);
-/* Returns an id for the lease of one key with a time to live.  The ids that one thread makes
- * ascend, so the rows of keys that are put together share pages of the state's file.  With fully
- * random ids, each such key would cost extra page writes, both when it is put and when it expires.
- * The low bits are random, so that one id does not reveal the next. */
+/* Returns an id for the lease of a single key that has a time to live.
+ *
+ * Leases are stored in the order of their ids.  With fully random ids, each lease would land on a
+ * different page of the state's file, and cost extra page writes when it is created and when it
+ * expires.  So each thread hands out ascending ids, and leases that are created at about the same
+ * time share a page.  The low bits are random, so that one id does not reveal the next. */
 uint64_t own_lease_id(void);
 /* token_make creates a token with a random id and secret, and fills in token->id and token->digest.
  * `text` receives the string that clients send to authenticate.  That string is shown to the user

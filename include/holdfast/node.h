@@ -119,10 +119,10 @@ struct node_host {
     /* Called on the leader when it has completed a forwarded write that carries a trace context.
      * The program that embeds the node can then record a tracing span.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
-    /* Called when the node stops serving because another cluster has replaced its own.  That newer
-     * cluster was made by `holdfast recover` or `restore`, and has a node at `raft_addr`.  This
-     * node's process keeps running.  If the process is restarted before the node serves again,
-     * node_new repeats the call. */
+    /* Called when this node stops serving because `holdfast recover` or `restore` has made a newer
+     * cluster that replaces this node's cluster.  `raft_addr` is the address of a node of the newer
+     * cluster.  The process keeps running, and the node may resume serving later.  A restart does
+     * not lift the fence: node_new then calls this function again. */
     void (*fenced)(void *arg, const char *raft_addr);
     void *arg;
 };
@@ -179,8 +179,9 @@ bool node_stopped(const struct node *node);
 /* Returns true if the applied state requires clients to authenticate.  May be called from any
  * thread.
  *
- * A request whose credential was not read (CREDENTIAL_UNCHECKED) may normally do everything.  While
- * this function returns true, such a request counts as having no credential. */
+ * The state can require authentication even if this node runs without --auth.  A request that
+ * arrives as CREDENTIAL_UNCHECKED then loses its full access, and counts as having no
+ * credential. */
 bool node_auth_enabled(const struct node *node);
 /* Whether the node's data comes from `holdfast restore` or `recover`, and its new cluster has not
  * begun to serve yet. */
@@ -226,8 +227,8 @@ struct node_status {
     uint64_t repairs; /* The number of completed repairs since the data directory was created. */
     bool repaired; /* True if this node has replaced a damaged state since the process started. */
     bool scrubbing;
-    /* The wall-clock time at which the last check of the state for damage ended, or 0 if none has
-     * since this process started. */
+    /* The wall-clock time at which the last scrub (a check of the state for damage) ended.  It is 0
+     * until this process has finished a scrub. */
     uint64_t scrubbed_ms;
     bool defragmenting;
     uint64_t last_backup_ms; /* The wall-clock time of the last verified backup, or 0. */
@@ -301,10 +302,10 @@ struct node_status {
      * those of the witness (a voter without data) instead.  This node then reports itself as not
      * ready. */
     bool bypassed;
-    /* Nonzero if this node cannot be elected, and waits for unavailable voters.  The witness (a
-     * voter without a log) refuses to vote for this node, because this node lacks a log entry.
-     * This field is the index of that entry.  It is set only while there is no leader, and another
-     * voter with data is down or cannot lead. */
+    /* The index of a log entry that this node needs in order to be elected, or 0.  The witness (a
+     * voter without a log) refuses to vote for a node that lacks this entry, so the cluster must
+     * elect another voter.  The field is set only while there is no leader, and another voter with
+     * data is down or cannot lead. */
     raft_index refused_by_mark;
     /* If `refused_by_mark` is set, this node cannot get the witness's vote because it lacks a log
      * entry.  These are the names of the unavailable voters that may have that entry, separated by
@@ -355,8 +356,10 @@ struct node_stats {
     uint64_t history_revisions, history_bytes;
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
     uint64_t idempotency_keys;
-    /* For writes that wait until they are ready: how many are waiting now, how many attempts were
-     * not ready after all, and how many waits have timed out. */
+    /* These count the writes that wait for a condition (?wait=), such as a pop from an empty queue:
+     *   waiters              the writes that are waiting now
+     *   wait_attempts_lost   how often a write was tried, but its condition no longer held
+     *   waits_timed_out      the waits that have timed out */
     uint64_t waiters, wait_attempts_lost, waits_timed_out;
     uint64_t page_wait_us; /* The total time that the event loop has waited for reads from disk. */
     /* How long this node's event loop may block on disk reads, as currently announced to its peers.
@@ -383,8 +386,8 @@ struct node_member {
     uint64_t silence_ms;
     /* On the leader, the average time until the member acknowledges entries, or 0 if unknown. */
     uint64_t acknowledge_us;
-    /* True if the member answers status reports, or is this node.  Otherwise the next three fields
-     * are 0. */
+    /* True if the member answers status reports, or is this node.  If false, `round_trip_us`,
+     * `clock_ahead_ms` and `measured` are 0. */
     bool is_measured;
     uint32_t round_trip_us; /* The round-trip time between this node and the member. */
     int64_t clock_ahead_ms; /* How far the member's wall clock is ahead of this node's. */
@@ -436,8 +439,8 @@ struct survivor {
     bool witness, has_leader;
     /* The raft address at which the survivor last saw the rival cluster. */
     char rival_addr[ADDRESS_MAX + 1];
-    /* True if the cluster at `rival_addr` has a leader.  A cluster without a leader is reported
-     * only if it was restored or recovered, and is still waiting for its members. */
+    /* True if the rival cluster has a leader.  False means that the rival comes from a restore or a
+     * recovery, and is still waiting for its members. */
     bool rival_has_leader;
 };
 
@@ -483,9 +486,9 @@ struct node_cluster {
 };
 /* Returns the raft address of another node, member or not, or NULL if that node is unknown. */
 const char *node_address(const struct node *node, raft_id id);
-/* Tells this node that the member `id` has been found at the new address `raft_addr`.  The member
- * has not reported this address itself in a Raft message, so the address may be wrong.  The
- * transport checks the member's identity when it connects there. */
+/* Tells this node that a search has found the member `id` at the new address `raft_addr`.  The
+ * address is only a hint, and may be wrong.  That is safe, because the transport checks the
+ * member's identity when it connects there. */
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
 /* Call when another node says that `id` is a member, with the address `raft_addr`.  If this node
  * does not know `id` as a member, it contacts `id`.  `id` may have joined while this node was away,

@@ -8,10 +8,11 @@
 
 /* The size in bytes of an incarnation, the random id that each new data directory gets. */
 enum { INCARNATION_SIZE = 16 };
-/* Each data directory has a secret key of this size.  The node signs statements with the key, so
- * that a faulty peer cannot forge them.  One such statement is "I have stored the log up to index
- * 90".  If a peer hands it back and the log is shorter, the disk has lost writes (lost_writes.c).
- * Another kind proves that a second process is running on a copy of the directory (claim.h). */
+/* The size of a data directory's secret key.  The node signs some messages with this key, so that
+ * it can trust them when a peer sends them back.  For example, the node signs "I have stored the
+ * log up to index 90".  If that message comes back when the log ends at 80, the disk has lost
+ * writes (lost_writes.c).  Signed messages also reveal a second process that runs on a copy of the
+ * directory (claim.h). */
 enum { DIRECTORY_KEY_SIZE = 16 };
 
 /* An incarnation is the random id of a data directory.  Returns the 64-bit form of that id that the

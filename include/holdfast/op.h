@@ -63,8 +63,9 @@ enum op_type {
     /* Reads a page of keys, or counts the keys.  Its parameters and result are in `op->list`. */
     OP_LIST,
     OP_HISTORY, /* Reads a page of past changes, newest first.  Uses `op->history`. */
-    /* Converts the time or revision in `read.at` to a revision and its time stamp.  The arguments
-     * and the result are in the member `resolve` of struct op. */
+    /* Looks up the point in the history that `read.at` names, such as "15m" ago.  Returns its
+     * revision in `read.seen_revision`, and its time in `read.seen_time_ms`.  Also fills in
+     * `op->resolve`. */
     OP_RESOLVE,
     OP_ENTRIES,    /* Reads committed log entries for a continuous backup.  Uses `op->entries`. */
     OP_AUTH_LIST,  /* Lists the roles and tokens, in op->auth. */
@@ -114,10 +115,13 @@ struct write_op {
     /* True if the write releases something, such as a lock, that a failed request had acquired.  A
      * node accepts cleanup writes even while it is shutting down. */
     bool is_cleanup;
-    /* If not 0, the write waits until its command is ready (command_program.h), at most until this
-     * time on the monotonic clock.  Then the command is applied as it is.  The command must have
-     * the flag `must_be_ready`, and at most WAITING_OPS_MAX operations apart from its KV_SKIP.  The
-     * op's `deadline_ms` limits only the time until the wait begins. */
+    /* If not 0, the write waits until its guards hold or its pops find keys (command_program.h).
+     * The wait ends at this time on the monotonic clock at the latest.  The command then runs
+     * anyway: a transaction may take its "else" branch, and a pop may find nothing.  The op's
+     * `deadline_ms` limits only the time until the wait begins.
+     *
+     * The command must have the flag `must_be_ready`.  It may have at most WAITING_OPS_MAX
+     * operations, plus one KV_SKIP. */
     uint64_t wait_until_ms;
     uint32_t attempt_ms; /* For a write that waits, the timeout of each attempt to apply it. */
 
@@ -178,8 +182,8 @@ struct write_op {
     struct kv_result stored_one;
 };
 
-/* A request to renew a lease.  A follower forwards it to the leader as if it were a write.  So the
- * node also uses the member `write` of the enclosing struct op. */
+/* A request to renew a lease.  A follower forwards the request to the leader as a write, and keeps
+ * that write in the field `write` of the enclosing struct op. */
 struct keepalive_op {
     /* The submitter sets the following fields. */
     uint64_t lease;
@@ -220,8 +224,10 @@ enum read_stage {
     /* The request comes from a follower, which has asked this node, the leader, for a read index.
      * It reads no data, and completes as soon as the index is confirmed. */
     READ_INDEX_ONLY,
-    /* The request has not started yet, and need not be a read.  It first waits until this node has
-     * applied every entry that was committed when the request arrived. */
+    /* The request, which may be of any type, waits before its permissions are checked, so that the
+     * check sees the latest state.  It waits until this node has applied every entry that was
+     * committed when the request arrived.  Keepalives also wait in this stage, until the leadership
+     * is confirmed. */
     READ_ADMISSION,
     /* The permission check has failed against this node's state, which may be out of date.  The
      * request waits until this node has caught up, and is then checked again. */
@@ -245,16 +251,17 @@ struct read_point {
     /* OP_GET and OP_LIST wait until this revision exists, and read the keys as of that revision.  0
      * selects the latest revision. */
     uint64_t revision;
-    /* The point in the past at which OP_GET and OP_LIST read if `revision` is 0.  OP_RESOLVE
-     * converts this point to a revision.  An age such as "15m" counts back from this node's
-     * clock. */
+    /* If `revision` is 0, OP_GET and OP_LIST read the keys as of this point in the past.
+     * OP_RESOLVE converts this point to a revision.  An age such as "15m" counts back from this
+     * node's clock. */
     struct when at;
     /* If not 0, OP_GET and OP_LIST read the state in the middle of a transaction.  They see
      * everything up to `revision`, plus the first `sub` changes of the next revision. */
     uint32_t sub;
     /* True if this OP_GET or OP_LIST continues an earlier read, for example to get the next page.
-     * The request may then read a revision that has been compacted since the earlier read.  The
-     * node postpones deleting that revision for a while. */
+     * A compaction since the earlier read does not make the request fail, as long as this node has
+     * not yet deleted the revision's data.  Each such request also asks the node to postpone that
+     * deletion (retention_hold). */
     bool resumed;
 
     /* The node returns the result of a read in the following fields.  Other requests leave them
@@ -304,8 +311,9 @@ struct list_op {
     struct list_result page;
     /* An array with one lease for each item of `page`, or NULL if none of the items has a lease. */
     struct key_lease *leases;
-    /* `leases` is filled in for the first `n_leases` items, which end at the offset `leases_at` of
-     * the page.  Private to the node. */
+    /* The node may pause while it fills in `leases`, and these fields say where to continue.
+     * `n_leases` is the number of items done, and `leases_at` is the byte offset of the next item
+     * in `page`.  Private to the node. */
     uint32_t n_leases;
     size_t leases_at;
     struct blob *after; /* Owns the bytes of query.after for op_next_page. Private to the node. */
@@ -330,9 +338,8 @@ struct auth_list_op {
     /* If true, the result lists only the token that the caller used, if any, and that token's
      * roles. */
     bool own;
-    /* If `own` is set, a token's name here selects that token instead of the caller's.  The node
-     * uses this to look up a user who is logging in, with a request of its own
-     * (CREDENTIAL_NODE). */
+    /* Normally empty.  With `own`, the name of a token to list instead of the caller's token.  A
+     * password login uses this field to look up the user, because users are stored as tokens. */
     struct slice user;
 
     struct auth_list *list; /* The node returns the roles and tokens here. */
@@ -411,17 +418,19 @@ struct watch_cursor {
      * seconds. */
     bool needs_leader;
 
-    /* With `previous`, only changes from this revision on come with the version that they replaced.
-     * For earlier changes, that version may have been compacted before the watch began.  The
-     * submitter leaves this field at 0, and the node sets it during the watch's first request. */
+    /* The first revision for which the flag `previous` takes effect.  Earlier changes come without
+     * the version that they replaced, because a compaction may have discarded that version before
+     * the watch began.  The submitter leaves this field at 0, and the node sets it during the
+     * watch's first request. */
     uint64_t previous_from;
 };
 
 struct watch_op {
     /* The submitter sets `cursor` and `is_internal`. */
     struct watch_cursor *cursor;
-    /* True if the node itself watches, on behalf of writes that wait.  Those writes count against
-     * WATCHES_MAX, so the watch does not. */
+    /* True for a watch that the node opens itself, to wake writes that wait for a condition
+     * (?wait=).  Such a watch does not count against WATCHES_MAX, because the waiting writes
+     * already do. */
     bool is_internal;
 
     /* The node returns the changes to the watched keys here, oldest first. Read them with
@@ -516,11 +525,12 @@ struct backup_close_op {
 struct entries_op {
     /* The submitter sets the following fields. */
 
-    /* If `has_after` is false, the result is an empty block at the end of the applied log. */
+    /* True to get the entries that follow the index `after`.  False to learn only where the applied
+     * log ends: the result is then an empty block at that position. */
     bool has_after;
     raft_index after;
-    /* True if the client has a backup of everything up to `after`.  The node uses such requests to
-     * measure the backup's lag. */
+    /* True if the client has a backup of everything up to `after`.  The node then uses `after` to
+     * measure how far that backup lags behind. */
     bool is_stored;
 
     struct entry_block block; /* The node returns the result here. */
@@ -535,7 +545,8 @@ struct entries_op {
  * message. */
 
 struct defrag_op {
-    /* The node returns the combined size of its log file and its state file in these fields. */
+    /* The total size of the node's log file and state file, before and after the defragmentation.
+     * The node sets both fields. */
     uint64_t bytes_before, bytes_after;
     enum shortage shortage; /* After ERR_NO_SPACE, this says which resource ran out. */
 };
@@ -549,9 +560,9 @@ struct op {
      * address is known, the request fails at once with `elsewhere` set.  The caller can then
      * redirect its client to the leader. */
     bool at_leader;
-    /* Any thread may set this at any time to cancel the request.  A cancelled read or write soon
-     * fails with ERR_OVERLOADED or ERR_NO_LEADER, except that a write ignores the flag if it may
-     * already have been applied.  A cancelled watch ends as if its deadline had passed. */
+    /* Any thread may set this flag at any time to cancel the request.  A cancelled read soon fails
+     * with ERR_OVERLOADED or ERR_NO_LEADER.  So does a write that has certainly not been applied.
+     * Any other write continues.  A cancelled watch ends as if its deadline had passed. */
     atomic_bool cancelled;
     uint64_t deadline_ms; /* The time at which the request times out, on the monotonic clock. */
     /* Any number that identifies the client.  The node serves the large reads and expensive writes

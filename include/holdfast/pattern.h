@@ -18,10 +18,11 @@ enum {
  * a bitmap of `words` 64-bit words. */
 struct pattern {
     size_t words, last_state;
-    /* The states that stay active when a byte of the key is read, because a star in the pattern
-     * absorbs the byte.  stays[0] applies to all bytes except `/`, and has the states that are
-     * followed by `*` or `**`.  stays[1] applies to `/`, and has only the states that are followed
-     * by `**`. */
+    /* Bitmaps of the states at which the pattern has a star.  For the pattern "ab*c", that is state
+     * 2.  A star can match the next byte of the key, and the automaton then stays in the same
+     * state.  Only `**` matches a slash, so there are two bitmaps:
+     *   stays[0]   used for any byte but a slash; has the states at `*` or `**`
+     *   stays[1]   used for a slash; has only the states at `**` */
     uint64_t stays[2][PATTERN_WORDS_MAX];
     /* For each of the 256 byte values, a bitmap of the automaton's states that this byte leads
      * into.  Bit N is set if the byte equals the Nth literal byte of the pattern.  Reading it then

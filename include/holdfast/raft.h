@@ -64,8 +64,9 @@ enum {
      * committed.  Beyond that limit it drops the oldest.
      *
      * Dropping the oldest is safe.  A leader appends a configuration only after the previous one is
-     * committed, so a log truncation can erase only the newest.  The core therefore never has to
-     * fall back by more than one configuration. */
+     * committed.  So all configurations in a log but the newest are committed, even if this server
+     * does not know that yet.  A truncation can erase only the newest, and the core then needs only
+     * the one before it. */
     RAFT_CONFIGS_MAX = 64,
 };
 
@@ -98,14 +99,16 @@ enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER }
 /* A cluster configuration (Raft paper §6).
  *
  * While the members are being changed, the configuration may be joint ("C_old,new").  Every
- * decision then needs a majority of the old voters and a majority of the new voters.  The members
- * that are not `leaving` make up the new configuration, so any leader can finish the change. */
+ * decision then needs a majority of the old voters and a majority of the new voters.  A joint
+ * configuration fully describes the new one, which consists of the members that are not `leaving`.
+ * So if the leader fails halfway, the next leader knows how to finish the change. */
 struct raft_members {
     uint32_t n;
     bool joint;
-    /* True for the initial members of a new cluster.  While the log is empty, an election needs the
-     * votes of all of them, not just a majority.  The first log entry then records the id of each
-     * member's data directory. */
+    /* True if these are the initial members of a new cluster.  While the log is empty, an election
+     * needs the votes of all of them.  With a mere majority, a member that lost its disk could vote
+     * again and help elect a second leader.  Later elections need only a majority, because the
+     * first log entry records the id of each member's data directory, which reveals a lost disk. */
     bool bootstrapping;
     /* The cluster version, which selects the features that members may use (cluster_version.h).
      * The core only ensures that the version never decreases. */
@@ -262,14 +265,15 @@ struct raft_msg {
              * `ping` that the leader has received from this follower, or 0.  The follower uses it
              * to measure how stale its own data is. */
             uint64_t pong;
-            /* Tells the follower how up to date `commit` is.  For example, the follower sent the
-             * ping that `pong` echoes at time 1000, and `behind_ms` is 30.  Then `commit` covers
-             * every entry that had been committed by time 970. */
+            /* Tells the follower how up to date `commit` is.  `commit` covers every entry that was
+             * committed until `behind_ms` before the follower sent the ping in `pong`.  For
+             * example, if the follower sent that ping at 1000 on its own clock, and `behind_ms` is
+             * 30, `commit` is up to date as of 970. */
             uint32_t behind_ms;
-            /* A witness is a voter without a log.  `fewer_copies` is true while the leader counts a
-             * witness's acknowledgements to commit entries.  `bypassed` is true if the witness
-             * stands in for the follower that receives this heartbeat, so that entries are
-             * committed without that follower. */
+            /* A witness is a voter without a log.  `fewer_copies` is true while commits rely on a
+             * witness's acknowledgements, so that entries are stored on fewer servers than usual.
+             * `bypassed` tells the receiving follower that the leader commits entries without it,
+             * by counting the witness instead. */
             bool fewer_copies, bypassed;
         } heartbeat;
         struct {
@@ -322,14 +326,14 @@ enum raft_event_type {
      * The result is RAFT_BUSY if:
      *   - another change is under way,
      *   - no entry of this term is committed yet (pitfall B29 in docs/internals/TESTING.md), or
-     *   - a future voter has not replied to this leader yet.
+     *   - the core does not know the incarnation of a voter in the new configuration yet.
      *
      * The result is RAFT_INVALID if the new configuration has no voter, lists an id twice or
      * changes nothing, or if the old and new members together are too many.
      *
-     * The core takes each member's incarnation (the id of its data directory) from that member's
-     * replies.  It uses the incarnation that the caller supplies only for a learner that has not
-     * replied and has no recorded incarnation. */
+     * An incarnation is the id of a member's data directory.  The core takes it from the current
+     * configuration, or else from the member's replies.  If neither has it, a learner gets the
+     * incarnation that the caller has supplied. */
     RAFT_CHANGE,
     /* The caller is about to delete the log up to `last`, so the core must not ask for those
      * entries any more.  The result is RAFT_INVALID if the entry `last` is not committed.  If that
@@ -354,17 +358,18 @@ struct raft_latency {
     /* The time that a voter needs to make a write durable.  For a write that has not finished yet,
      * the time elapsed so far is used. */
     uint32_t write_ms;
-    /* A member sends nothing while it waits for a page from its disk.  This is the longest such
-     * pause to expect, and the core adds it to its timeouts.  A follower passes the leader's pause.
-     * The leader passes the longest pause of any member. */
+    /* The longest silence to expect from a healthy member.  A member sends nothing while it waits
+     * to read a page from its disk, so the core adds this time to its timeouts.  On a follower, set
+     * this field to the pause expected of the leader.  On the leader, set it to the longest pause
+     * expected of any member. */
     uint32_t pause_ms;
 };
 
 struct raft_event {
     enum raft_event_type type;
     raft_msec now; /* The current time.  It must not be earlier than that of the previous event. */
-    /* Used only if this event makes the server the first leader of a new cluster.  The server then
-     * raises the cluster version in the first configuration to at least this number. */
+    /* The lowest cluster version with which a new cluster starts.  The field is ignored unless this
+     * event makes the server the first leader of a new cluster. */
     uint16_t first_version;
     union {
         struct {
@@ -710,8 +715,8 @@ struct raft_position raft_last_position(const struct raft *r);
 raft_index raft_last_index(const struct raft *r);
 raft_index raft_first_index(const struct raft *r);
 
-/* Returns the term of the entry at `index`, or 0 if that entry is compacted or beyond the end of
- * the log.  The term of the last compacted entry is still known. */
+/* Returns the term of the entry at `index`.  This works for the entries in the log, and for the
+ * last compacted entry just before them.  Returns 0 for any other index. */
 raft_term raft_term_at(const struct raft *r, raft_index index);
 
 #endif

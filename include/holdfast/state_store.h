@@ -71,8 +71,8 @@ struct state_job {
 struct state_stats {
     uint64_t commits, changes_written, commit_us_total, commit_us_max;
     uint64_t map_bytes, used_bytes;
-    /* How many of the `used_bytes` hold TABLE_REVISIONS, or large values that are stored in several
-     * parts.  0 if that is not known. */
+    /* The part of `used_bytes` that TABLE_REVISIONS and the large values take up together.  A large
+     * value is one that is stored in several parts.  0 means unknown. */
     uint64_t revisions_bytes;
     struct store_space space;
 };

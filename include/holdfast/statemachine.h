@@ -66,9 +66,10 @@ void statemachine_free(struct statemachine *sm);
  * (see record_unknown_part).  After ERR_FOREIGN, ERR_CORRUPT or ERR_IO the node must stop, and
  * statemachine_seal returns no further batch to flush.
  *
- * A refused command is reported in `result->err`.  For example, a COMMAND_ANNOUNCE (a member's name
- * and addresses) gets ERR_BAD_REQUEST if the stored configuration omits that member, and
- * ERR_TOO_LARGE if MEMBERS_MAX other members have announced themselves. */
+ * If the entry's command is merely refused, the error is in `result->err`, not in the return value.
+ * For example, a member publishes its name and addresses with a COMMAND_ANNOUNCE.  `result->err` is
+ * then ERR_BAD_REQUEST if the member is not in the stored configuration, and ERR_TOO_LARGE if
+ * MEMBERS_MAX other members have already announced themselves. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
                                             uint64_t *work, struct command_result *result,
                                             bool *done);
@@ -81,9 +82,9 @@ bool statemachine_is_applying(const struct statemachine *sm);
 /* Returns the index of the last entry whose effect is visible to reads of keys.  This is normally
  * the applied index.
  *
- * The result is one higher while the next entry is finished except for a bulk delete (of a key
- * range, or of a lease's keys).  Reads do not wait for that delete.  They treat the keys as already
- * gone. */
+ * An entry that deletes many keys (a key range, or a lease's keys) can become visible before it is
+ * completely applied.  Once only the deleting is left to do, reads treat those keys as already
+ * gone, and this function returns the applied index + 1. */
 raft_index statemachine_readable(const struct statemachine *sm);
 /* Returns the latest revision that reads can see.  This is the revision at the log index that
  * statemachine_readable returns.  An empty store has revision 1. */
@@ -98,8 +99,9 @@ struct moment statemachine_applied_moment(const struct statemachine *sm);
 uint64_t statemachine_keys(const struct statemachine *sm);
 /* Returns how many results are stored for retries of writes with an idempotency key. */
 uint64_t statemachine_idempotency_keys(const struct statemachine *sm);
-/* Returns true if a result is stored under the idempotency key `key` of the token with this id. The
- * result may have expired, and then only waits to be dropped. */
+/* Returns true if a result is stored for the idempotency key `key`.  Each client has its own
+ * idempotency keys, and `token` is the id of the client's token.  An expired result counts too,
+ * until it is dropped. */
 bool statemachine_has_result(const struct statemachine *sm, uint64_t token, struct slice key);
 
 /* Returns a checksum of the whole replicated state, which is equal on all nodes at the same applied
@@ -155,8 +157,7 @@ struct buffer_usage {
     /* How many pages of TABLE_REVISIONS a flush probably rewrites, mostly to delete compacted
      * versions. */
     uint64_t swept_pages;
-    /* About how many bytes a flush of this buffer frees, by deleting old versions of keys that a
-     * compaction has discarded. */
+    /* About how many bytes a flush of this buffer frees by deleting compacted versions of keys. */
     uint64_t freed_bytes;
 };
 /* Estimates how many bytes of existing LMDB pages a flush of `buffer` will rewrite.  The estimate

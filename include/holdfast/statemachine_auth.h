@@ -68,9 +68,9 @@ struct auth_list {
     /* The roles are sorted by name, and the tokens by id. */
     struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX];
 };
-/* Fills `list` with all roles and tokens or, if list->own is set, with only one token and its
- * roles.  `token` is the id of the requester's token, or 0, and matters only if list->own is set.
- * The caller must release the list with auth_list_clear. */
+/* Fills `list` with all roles and tokens.  If list->own is set, lists only the requester's token
+ * (or the token that list->user names) and its roles.  `token` is the id of the requester's token,
+ * or 0 if the requester has none.  The caller must release the list with auth_list_clear. */
 void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list);
 /* Releases the roles and tokens in `list`, but does not free `list` itself. */
 void auth_list_clear(struct auth_list *list);

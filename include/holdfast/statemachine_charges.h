@@ -22,8 +22,9 @@ struct statemachine;
 struct charges {
     /* An upper bound on the bytes that all changes so far have added to the state's file. */
     uint64_t charged;
-    /* The part of `charged` that is reserved in advance, so that all existing keys can be
-     * deleted. */
+    /* Even deleting a key adds bytes to the file, because the delete is recorded in the history.
+     * Those bytes are charged in advance, when the key is created.  `prepaid` is the part of
+     * `charged` that is for deleting the keys that exist now. */
     uint64_t prepaid;
     /* A delete with an idempotency key stores its result, which takes space.  Each member keeps
      * this many bytes free for such results, so that deletes work even when the store is full.  The
@@ -34,8 +35,8 @@ struct charges {
 /* How much space the writes have used, and the limits at which further writes are refused. */
 struct state_account {
     uint64_t charged;
-    /* A write is refused if it would raise `charged` above this limit.  `charged` is the running
-     * total of the disk space that all writes so far may have used, in bytes. */
+    /* `charged` is an upper bound on the bytes that all writes so far have added to the state's
+     * file.  A write is refused if it would raise `charged` above `charge_limit`. */
     uint64_t charge_limit;
     /* A write is refused if it would raise `data_bytes`, the size of the current keys and values,
      * above `quota`.  A quota of 0 means no limit. */

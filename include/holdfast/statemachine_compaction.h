@@ -32,9 +32,9 @@ uint64_t statemachine_history_bytes(const struct statemachine *sm);
  * approximate size of the changes that wait for a sweep: those compacted since the last call of
  * statemachine_begin_sweep. */
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
-/* Sets *revision to the latest revision up to which the history may be compacted.  The newest
- * `bytes` of changes must be kept, except for changes from before the time `time_ms`.  If `time_ms`
- * is 0, there is no such exception.
+/* Sets *revision to the latest revision up to which the history may be compacted.  A revision
+ * qualifies if at least `bytes` of later changes would remain.  A revision also qualifies if it is
+ * older than the time `time_ms`.  Pass 0 for `time_ms` to go by size alone.
  *
  * If nothing more may be compacted, sets *revision to the revision of the last compaction
  * (statemachine_compacted). */

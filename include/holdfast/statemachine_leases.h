@@ -4,15 +4,14 @@
  * are two kinds:
  *
  *   - A *granted* lease is created by a client, and is kept in memory (lease/lease_store.c).  Its
- *     keepalives are not logged, so only the leader knows when it expires.  The leader then
- * proposes a log entry that ends it (src/node/requests/leases.c).
- *   - An *own* lease is created by a put with a time to live, for that key alone.  It is only on
- * disk (lease/own_leases.c), and has a replicated deadline on the lease clock.  A COMMAND_EXPIRE
- *     deletes the keys whose deadline has come.
+ *     keepalives are not logged, so only the leader knows when it expires.  At that time, the
+ *     leader proposes a log entry that ends the lease (src/node/requests/leases.c).
+ *   - An *own* lease is created by a put with a time to live, for that key alone.  It is kept
+ *     only on disk (lease/own_leases.c), and has a replicated deadline on the lease clock.  A
+ *     COMMAND_EXPIRE deletes the keys whose deadline has come.
  *
- * The leader keeps the deadlines of granted leases in the state machine, because the state machine
- * already has an index of them.  But those deadlines are not replicated, and no command's result
- * depends on them. */
+ * The state machine already has an index of the granted leases, so the leader keeps their deadlines
+ * there too.  Those deadlines are not replicated, and no command's result depends on them. */
 #ifndef HOLDFAST_STATEMACHINE_LEASES_H
 #define HOLDFAST_STATEMACHINE_LEASES_H
 
@@ -25,14 +24,15 @@
 
 struct statemachine;
 
-/* Keepalives are not written to the Raft log, so a new leader cannot know exactly how much time a
- * lease has left.  A lease's field `renewal` records what the log does say about the lease's
- * keepalives.  It holds one of these values:
+/* Most keepalives are not written to the Raft log, so a new leader cannot know exactly how much
+ * time a lease has left.  The lease's field `renewal` holds what the log does tell:
  *
  *   a Raft term   The leader of that term may have answered keepalives, but no later leader has.
- *   LEASE_TIMED   The lease has had no keepalive since the time `silent_since_ms`.  For a granted
- * lease, that time is statemachine_lease_clock minus statemachine_election_ms.  A new leader
- * subtracts the time since then from the time to live. */
+ *   LEASE_TIMED   The lease has had no keepalive since its `silent_since_ms`.  A new leader
+ *                 subtracts the time since then from the time to live.
+ *
+ * For a lease that a client has created, `silent_since_ms` is on a clock that stands still during
+ * elections: statemachine_lease_clock minus statemachine_election_ms. */
 #define LEASE_TIMED 0
 
 /* Returns how long a lease lasts on a node's clock.  The clocks of a node and a client may differ
@@ -62,9 +62,12 @@ struct lease {
 /* Returns the granted lease with this id, or NULL.  The pointer is valid until the next entry is
  * applied. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);
-/* Copies the granted or own lease with this id to *out.  Returns ERR_NO_LEASE if there is none, or
- * an error of the store.  An own lease is always LEASE_TIMED, with a `silent_since_ms` on the lease
- * clock. */
+/* Copies the lease with this id to *out.  Returns ERR_NO_LEASE if there is none, or an error of the
+ * store.
+ *
+ * Unlike statemachine_lease, this also finds an own lease, which a put with a time to live creates
+ * for its key.  For an own lease, `out->renewal` is always LEASE_TIMED, and `out->silent_since_ms`
+ * is a time on the lease clock. */
 MUST_CHECK enum err statemachine_read_lease(struct statemachine *sm, uint64_t id,
                                             struct lease *out);
 /* Like statemachine_read_lease, for the lease with the smallest id above `id`. */
@@ -77,33 +80,40 @@ struct key_lease {
     bool has_ended;  /* True if the lease no longer exists, so that `ttl_ms` is a guess. */
 };
 /* Describes the lease `id` to which a key is bound.  An `id` of 0 means that the key has no lease.
- * An old version of a key may name a lease that has since ended.  The time to live is then
+ * If the lease has ended, which is possible for an old version of a key, `out->ttl_ms` is set to
  * LEASE_TTL_UNKNOWN_MS.  Fails only with an error of the store. */
 MUST_CHECK enum err statemachine_key_lease(struct statemachine *sm, uint64_t id,
                                            struct key_lease *out);
-/* Returns the number of granted leases, which LEASES_MAX limits.  Sets *keys to the number of keys
- * that have a lease of either kind. */
+/* Returns the number of leases that clients have created explicitly (granted leases).  LEASES_MAX
+ * limits that number.  Sets *keys to the number of keys that have a granted lease or a time to live
+ * of their own. */
 uint64_t statemachine_count_leases(const struct statemachine *sm, uint64_t *keys);
 /* Returns the granted lease with the smallest id above `id`, or NULL if there is none. */
 struct lease *statemachine_next_lease(const struct statemachine *sm, uint64_t id);
 /* Returns the lease clock, a replicated counter of milliseconds that never runs faster than real
  * time.  Each applied entry advances it by the entry's `elapsed_ms`, unless no lease exists. */
 uint64_t statemachine_lease_clock(const struct statemachine *sm);
-/* Returns how much of the lease clock the first entries of terms have added.  Those periods include
- * the elections, during which no client could renew its lease.  So they do not count against
- * granted leases. */
+/* Returns how many of the lease clock's milliseconds were spent on changes of leader.  Each change
+ * counts from the last log entry of one term to the first entry of the next.  No client can renew a
+ * lease during an election, so this time does not count against the leases that clients keep
+ * alive. */
 uint64_t statemachine_election_ms(const struct statemachine *sm);
-/* Returns the shortest time to live among the granted leases that are LEASE_TIMED, or UINT64_MAX if
- * there is no such lease. */
+/* Returns the shortest time to live among the granted leases that the log shows to be going without
+ * keepalives (their `renewal` is LEASE_TIMED).  Returns UINT64_MAX if there is no such lease. */
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm);
-/* Returns a value of the lease clock before which no key's own time to live runs out, or UINT64_MAX
- * if no key has one.  The result may be too low, because it does not rise when keys are deleted or
- * touched.  statemachine_find_next_key_expiry makes it exact. */
+/* Returns the earliest deadline among the keys that were put with their own time to live, or
+ * UINT64_MAX if there are none.  The deadline is a time on the lease clock
+ * (statemachine_lease_clock).
+ *
+ * The value is cached, and may be too early: the key that was due first may have been deleted or
+ * renewed since.  statemachine_find_next_key_expiry brings the cached value up to date. */
 uint64_t statemachine_next_key_expiry(const struct statemachine *sm);
 MUST_CHECK enum err statemachine_find_next_key_expiry(struct statemachine *sm, uint64_t *work);
-/* Each applied entry does a limited amount of bookkeeping for leases: it removes own leases that
- * have lost their key, and makes the leases of earlier terms LEASE_TIMED.  Returns true if some of
- * that work is left for further entries. */
+/* Returns true if the leases have pending housekeeping, which advances only when another log entry
+ * is applied.  Each entry does a limited amount of two jobs:
+ *   - It removes single-key leases whose key is gone.
+ *   - After a change of term, it starts to measure how long each lease goes without a keepalive
+ *     (LEASE_TIMED). */
 bool statemachine_leases_need_entry(const struct statemachine *sm);
 /* Returns the log index at which `lease` was granted.  A command that expires the lease carries
  * this index, and fails if the lease's index has changed in the meantime.  The result is never 0,

@@ -1,9 +1,10 @@
 /* statemachine_members.h - the cluster's members, as of the applied index.
  *
- * Each RAFT_MEMBERS entry replaces the configuration, which says who the members are.  In
- * addition, each member *announces* its name and addresses with a COMMAND_ANNOUNCE.  Applying a
- * configuration that is not joint deletes the announcements of removed members, and records
- * their ids.
+ * Each RAFT_MEMBERS entry replaces the configuration, which says who the members are.  In addition,
+ * each member *announces* its name and addresses with a COMMAND_ANNOUNCE.
+ *
+ * When a member is removed, the state deletes its announcement and remembers its id as removed.
+ * This happens with the final configuration of the change, not with the joint one.
  *
  * src/statemachine/configuration.c and members.c have the implementation. */
 #ifndef HOLDFAST_STATEMACHINE_MEMBERS_H
@@ -32,9 +33,9 @@ void statemachine_bootstrap(struct statemachine *sm, const struct configuration 
  * the members from a log.  The caller must release the result.  Returns NULL before the first
  * configuration entry is applied, and while the configuration is joint. */
 struct blob *statemachine_roster(const struct statemachine *sm);
-/* A witness stores no data and applies no entries, so it learns the members from the list that
- * statemachine_roster has encoded on another node.  This function stores that list.  Returns false
- * if the list is invalid, or older than the stored configuration. */
+/* Stores `roster`, a list of members that statemachine_roster has encoded on another node.  This is
+ * how a witness (a voter without data) learns the members, since it applies no log entries.
+ * Returns false if the list is invalid, or older than the stored configuration. */
 bool statemachine_adopt_roster(struct statemachine *sm, struct slice roster);
 /* Copies to *out the configuration with which the cluster was first started.  Returns false if this
  * state does not have it. */

@@ -4,14 +4,14 @@
  * before that position.  kv_view_at(R) is the view of the state at revision R.  The data in a view
  * never changes, so a long read can pause and continue while later entries are applied.
  *
- * A view must not be later than kv_view_at(statemachine_revision).  A view may lie in the middle of
- * a partly applied revision only if an operation of that revision has returned the view in
- * kv_result.view.
+ * A view must not be later than kv_view_at(statemachine_revision).  One revision can have many
+ * changes, and a view can lie between two of them.  While that revision is only partly applied, use
+ * such a view only if it came from the result of one of the revision's operations (kv_result.view).
  *
- * A compaction does not delete old versions at once.  Each node deletes them later, at a time of
- * its own choosing (statemachine_horizon).  These functions return ERR_COMPACTED only once that
- * deletion has begun, so different nodes could answer the same read differently.  To prevent that,
- * the caller must refuse a new read of any revision before statemachine_compacted.
+ * The caller must refuse a new read of any revision before statemachine_compacted.  These functions
+ * do not check that.  They return ERR_COMPACTED only once this node has begun to delete the old
+ * versions, and each node does that at a different time (statemachine_horizon).  Without the
+ * caller's check, the same read could succeed on one node and fail on another.
  *
  * The rules in statemachine.h about time budgets, errors and threads apply here too. */
 #ifndef HOLDFAST_STATEMACHINE_READS_H
@@ -108,7 +108,8 @@ struct list_query {
  * query's keys or into `buf`, which must have KEY_SIZE_MAX bytes. */
 void list_query_range(const struct list_query *query, unsigned char *buf, struct slice *lower,
                       struct slice *upper);
-/* Returns a query for the keys that `op` covers.  Its scope must be SCOPE_PREFIX or SCOPE_RANGE. */
+/* Returns a query for the keys that `op` covers.  `op->scope` must be SCOPE_PREFIX or
+ * SCOPE_RANGE. */
 struct list_query list_query_of(const struct kv_op *op);
 
 /* One page of a list, and the progress of the calls that fill it.  Zero it before the first
@@ -158,18 +159,20 @@ struct changes_query {
      * within a single revision, it stops without finishing that revision. */
     size_t revision_bytes_max;
     struct slice match; /* If not empty, only keys that match this pattern (pattern.h) count. */
-    /* A further limit on processor time, or 0 for none.  The call stops at the end of a revision
-     * once it has spent this much of `*work`, the budget passed to statemachine_changes.
+    /* The most processor time that this query should take out of `*work`, the budget passed to
+     * statemachine_changes, or 0 for no such limit.  The call checks the limit only between
+     * revisions, so it may spend more.
      *
-     * Use this field to give one query a small part of a larger budget.  If `work_max` is 10 and
-     * the first revision costs 50, all 50 are subtracted from `*work`.  Passing a `*work` of 10
-     * would leave 40 uncounted, because `*work` stops at 0. */
+     * To limit a query, set this field instead of passing a smaller `*work`.  `*work` cannot fall
+     * below 0, so a small `*work` would hide how far the call has overspent. */
     uint64_t work_max;
 };
-/* Appends to `out` the changes that `query` selects, oldest first.  *at says where to start, as a
- * revision and an index within it.  The function advances *at past all changes that it has
- * examined, but never beyond the revision that statemachine_applied_revision returns.  The time
- * budget `*work` is checked only between revisions.
+/* Appends to `out` the changes that `query` selects, oldest first.
+ *
+ * *at is the position of the first change to examine: a revision, and an index within that
+ * revision.  On return, *at is the position at which the next call should continue.  Changes after
+ * statemachine_applied_revision are not examined.  `*work` is a budget of processor time.  The
+ * function checks that budget only between revisions.
  *
  * Returns ERR_COMPACTED if this node may have deleted the changes at *at, or if *at lies in a
  * revision that an import from etcd has copied without its history. */
@@ -178,12 +181,13 @@ MUST_CHECK enum err statemachine_changes(struct statemachine *sm, const struct c
                                          uint64_t *work);
 
 /* Selects the changes that statemachine_history returns.  All changes after the compaction revision
- * are available.  Of the older changes, only those remain that gave a key the version it had at the
- * compaction revision. */
+ * are available.  Compaction also keeps one older change for each key that existed at the
+ * compaction revision: the put that wrote the value it had then. */
 struct history_query {
     struct slice key;    /* The key whose history is wanted.  If it is empty, `prefix` applies. */
     struct slice prefix; /* If `key` is empty, the history covers all keys with this prefix. */
-    /* If not empty, only those keys under `prefix` that match this valid pattern (pattern.h). */
+    /* If not empty, the history covers only those keys under `prefix` that match this pattern.  The
+     * pattern must be valid (pattern.h). */
     struct slice match;
     /* Only changes older than this one (a revision and an index within it) are returned, which lets
      * a client ask for the next page.  If `before.revision` is 0, the page begins with the newest
@@ -227,10 +231,12 @@ void history_result_clear(struct history_result *result);
 MUST_CHECK enum err statemachine_history(struct statemachine *sm, const struct history_query *query,
                                          struct history_result *result, uint64_t *work);
 
-/* The progress and the results of a transaction that only reads (command_is_readonly).  A read-only
+/* The progress and the results of a transaction that only reads (command_is_readonly).  Such a
  * transaction does not go through the log.  It reads at the revision that was the latest when it
- * began.  If a snapshot is installed meanwhile, the transaction can continue on the new state
- * machine. */
+ * began.
+ *
+ * Installing a snapshot replaces the node's struct statemachine with a new one.  A program_run
+ * survives that, so an unfinished transaction can continue on the new state machine. */
 struct program_run;
 struct program_run *program_run_new(void);
 void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL. */

@@ -26,15 +26,15 @@ enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
  * says why, and the result is `jump->latest.revision` plus a fixed step instead. */
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
 
-/* The arguments of statemachine_restore, which rolls the state back to `revision`.  The other two
- * fields are for jump_target, which later picks a new, much higher revision for the restored
- * cluster to continue at. */
+/* The arguments of statemachine_restore, which rolls the state back to `revision`.  The restored
+ * cluster later continues at a much higher revision, which jump_target computes from `latest` and
+ * `min_revision`. */
 struct restore_point {
     uint64_t revision;
     struct moment latest; /* The state's last revision and its time, from before any rollback. */
     uint64_t min_revision;
-    /* The time to live for the keys that the rollback brings back after their lease has ended.  0
-     * means LEASE_TTL_UNKNOWN_MS. */
+    /* A rollback may bring back a key whose lease has since ended.  The lease's time to live is no
+     * longer known, so the key gets this time to live instead.  0 means LEASE_TTL_UNKNOWN_MS. */
     uint64_t unknown_ttl_ms;
 };
 /* Prepares a restored state, before any node runs on it.  Rolls back all revisions after

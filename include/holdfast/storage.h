@@ -25,8 +25,8 @@ enum { PAGE_BYTES = 4096 };
 
 /* How much disk space a store holds, and how much more it could get.
  *
- * These figures can ignore fragmentation, because large rows are stored in parts and need no
- * contiguous pages.  So the store can use every free page that no reader pins. */
+ * Fragmentation does not matter for these figures.  A large row is stored in parts, so no row needs
+ * contiguous pages, and any free page is usable unless a read transaction still needs it. */
 struct store_space {
     /* The size of the disk blocks that the store holds, whether or not they contain data.  This
      * excludes a small reserve for LMDB's list of free pages. */

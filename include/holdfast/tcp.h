@@ -19,10 +19,10 @@ enum {
  * connection fail if the server accepts none of the data sent to it for TCP_SILENCE_MS. */
 void tcp_setup_client(int fd);
 
-/* Sets the options of a listening socket, which the accepted connections inherit.  Accepted
- * connections get no timeout for unsent data, because a client may stop reading for as long as it
- * likes.  So if a client vanishes while data is queued for it, the server must detect that
- * itself. */
+/* Sets the options of a listening socket, which the accepted connections inherit.  TCP_USER_TIMEOUT
+ * is not set, because a client may stop reading for as long as it likes.  So the server cannot rely
+ * on the kernel to notice promptly that a client has vanished while data is queued for it.  The
+ * server must check for that case. */
 void tcp_setup_listener(int fd);
 
 /* Call this before closing an accepted connection.  Otherwise the kernel may discard the end of a

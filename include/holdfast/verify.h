@@ -34,9 +34,9 @@ struct verifier {
     bool (*proceed)(void *arg);
     void *arg;
 
-    /* `info` and the fields up to `cluster_version` are read from the state's `meta` table.  The
-     * exceptions are info.size, info.checksum and info.space, which are set only when a snapshot or
-     * a backup is verified. */
+    /* The verifier reads `info` and the fields up to `cluster_version` from the state's `meta`
+     * table.  That table lacks info.size, info.checksum and info.space, which describe a snapshot
+     * or a backup.  Those three are set only when a snapshot or a backup is verified. */
     struct snapshot_info info;
     /* `cluster` is the id of the cluster that the state belongs to.  `origin` is the id of the
      * original cluster, before any restores or recoveries, or 0 if that is unknown. */
@@ -56,9 +56,9 @@ struct verifier {
     /* This field and all following ones are private to the verifier. */
     const struct state_checks *checks;
     uint64_t sum, compacted, meta_digest;
-    /* True if the state was flushed while a large log entry was only partly applied.  The verifier
-     * then compares its computed key count and digest with `unfinished_keys` and
-     * `unfinished_digest`, instead of with the values in `info`. */
+    /* True if the state was flushed in the middle of a large log entry.  The key count and the
+     * digest in `info` then describe the state before that entry, and do not match the tables.  The
+     * verifier expects `unfinished_keys` and `unfinished_digest` instead. */
     bool is_unfinished;
     uint64_t unfinished_keys, unfinished_digest;
 };

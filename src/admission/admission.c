@@ -491,9 +491,10 @@ bool admission_has_failures(const struct admission *admission, uint64_t now_ms)
 
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms)
 {
-    /* Note the time by which every lockout will have ended.  A lockout normally ends within
-     * FAILURES_MS of the last failure.  Allow twice that time, because concurrent failures can take
-     * an address beyond its limit, which lengthens its lockout. */
+    /* admission_has_failures returns false from `failures_until_ms` on, so every lockout must be
+     * over by then.  A lockout normally ends within FAILURES_MS of the last failure.  It can last
+     * longer if several threads count a failure before any of them sees the lockout.  So allow
+     * twice that time. */
     atomic_store_explicit(&admission->failures_until_ms, now_ms + 2 * FAILURES_MS,
                           memory_order_relaxed);
     rate_limiter_charge(admission->failures, admission_address_key(admission, address), 1, now_ms);

@@ -139,9 +139,10 @@ static void digest_key(const struct login_fields *fields, unsigned char out[AUTH
     credential_digest(slice_of(fields->public_key, sizeof fields->public_key), out);
 }
 
-/* Writes a login token for the user with the id `user` to `text`, signed with the private `key`.
- * `digest` receives the digest of the public key, which is what the cluster stores for the user.
- * Returns false if memory is exhausted. */
+/* Writes a login token for the user with the id `user` to `text`.  `key` is the hash of the user's
+ * password, and serves as the private key that signs the token.  `digest` receives the digest of
+ * the matching public key, which is what the cluster stores for the user.  Returns false if memory
+ * is exhausted. */
 static bool login_token_make(uint64_t user, const unsigned char key[LOGIN_KEY_SIZE],
                              uint64_t wall_ms, char text[LOGIN_TOKEN_SIZE + 1],
                              unsigned char digest[AUTH_DIGEST_SIZE])

@@ -21,9 +21,10 @@ enum { WAYS = 8 };
 
 struct bucket {
     uint64_t client_key, at_ms;
-    /* The bucket's level at the time `at_ms`.  Each unit that the client uses adds `period_ms`, and
-     * each millisecond subtracts `limit`.  So the bucket drains `limit` units per period, without
-     * any fractions. */
+    /* The bucket's level at the time `at_ms`, in units (such as requests) multiplied by
+     * `period_ms`.  The bucket drains `limit` / `period_ms` units per millisecond, which may be a
+     * fraction.  Because of the multiplication, `fill` drops by a whole number, `limit`, each
+     * millisecond. */
     uint64_t fill;
 };
 

@@ -210,23 +210,22 @@ static void record_token_validity(struct call *call)
         admission_renew_login(admission, &call->op.credential, call_wall_ms(call));
 }
 
-/* One API call, such as a long stream, may submit many ops to the node.  If `op` has verified the
- * client's token against the latest state, this function sets `is_confirmed`.  The call's later ops
- * then check only the identity that the token names.  So the stream continues even if its login
- * token expires or the password changes.
+/* One API call, such as a long stream, may submit many ops to the node.  Once an op has verified
+ * the client's secret, this function sets `is_confirmed`, and the call's later ops skip that check.
+ * So the stream continues even if its login token expires or the password changes.
  *
- * An op that read only local state does not set the flag, because a lagging node may have accepted
- * an old password.  Watches are an exception, because they must be able to start during an
- * election.
+ * The op must have read the latest state, because a lagging node may accept an old password.  For a
+ * watch the local state is enough, because watches must be able to start during an election.
  *
- * An op that administers roles or tokens never sets the flag.  Otherwise the call could still
- * change the password after someone else has changed it, and so undo that change. */
+ * An op that administers roles or tokens never sets the flag.  Suppose that an operator replaces a
+ * stolen password during such a call.  With the flag set, the thief's call could still overwrite
+ * the new password. */
 static void confirm_token(struct op *op)
 {
     bool saw_latest = (op_is_read(op) || op_is_write(op)) &&
                       (op->read.consistency == CONSISTENCY_LINEARIZABLE ||
-                       /* This level was served as linearizable too.  A node that falls back to its
-                        * local state overwrites op->read.consistency with a weaker level. */
+                       /* If the field still has this value, the read was linearizable.  A node that
+                        * falls back to its local state changes the field to a weaker level. */
                        op->read.consistency == CONSISTENCY_AVAILABLE);
     bool has_verified = op->err == OK && op->need.identity && (saw_latest || op->type == OP_WATCH);
     bool administers_auth = (op->need.areas & AREA_AUTH) != 0;
@@ -314,9 +313,12 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
     call_from_main(call, call->worker, next);
 }
 
-/* Some writes, such as reverts, copy stored values.  A client with a limit on bytes per second may
- * run only one such write at a time.  `api->copying.due` lists the writes whose turn has come.
- * This function submits each to the node, or fails it if its client is over the limit.
+/* Submits the writes in `api->copying.due` to the node.  A write fails instead if its client has
+ * exceeded its limit on bytes per second.
+ *
+ * These writes copy stored values, as a revert does, so only the result tells how many bytes to
+ * count against that limit.  A client with such a limit must therefore run them one at a time.  A
+ * write is added to `due` when the client's previous one has ended.
  *
  * The node may complete a write inside node_submit, and the completion calls this function again.
  * `is_submitting` makes that inner call return at once. */
@@ -332,10 +334,10 @@ static void submit_due_copying(struct api *api)
         uint64_t wait_ms = admission_bytes_wait_ms(api->config.admission, call->client_key,
                                                    call->metered_bytes, now_ms);
         if (wait_ms == 0 && now_ms < call->op.deadline_ms && !api->detached) {
-            /* Ignore the client's timeout from here on.  This write copies stored values, and only
-             * its result tells how many bytes to count against the client's rate limit.  With a
-             * short timeout, a client could have the write applied, but time out before the result
-             * arrives, and so never be charged. */
+            /* Ignore the client's timeout from here on.  A write such as a revert copies stored
+             * values, and those bytes count against the client's rate limit.  Only the write's
+             * result tells how many bytes were copied.  If the call timed out before the result
+             * arrived, the write could be applied without the client ever being charged. */
             call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
             node_submit(api->node, &call->op);
         } else {

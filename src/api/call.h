@@ -118,8 +118,8 @@ struct call {
     uint32_t n_if, n_then;
 
     struct op op;
-    /* The command of the call's last write, kept for the audit log after `op` has been reused for
-     * something else. */
+    /* call_prepare saves the command of a write here before it reuses `op`, because the audit log
+     * still needs the command.  NULL if no command was saved. */
     struct blob *earlier_command;
     bool from_node; /* True if the request came from another node, through the raft port. */
     /* True from the moment `op` is submitted to the node until the call's thread learns that the
@@ -176,9 +176,10 @@ struct call {
     bool is_metered; /* True if the call's bytes count against its client's rate limit. */
     /* The size of the request's URL and body, as counted by the rate limit. */
     size_t metered_bytes;
-    /* These fields queue a write that copies stored values, such as a revert (call.c).  The size of
-     * that write is known only afterwards.  So a client with a rate limit on bytes must run these
-     * writes one at a time, or it could evade the limit. */
+    /* For a write that copies stored values, such as a revert: its place in the queue of such
+     * writes (call.c).  The bytes that it copies can be counted against the client's rate limit
+     * only when it has finished.  Many such writes in parallel would all pass the limit before the
+     * first was counted, so the queue runs them one at a time for each client. */
     struct {
         bool is_metered;
         TAILQ_ENTRY(call) link;
@@ -268,8 +269,9 @@ void call_read_available(struct call *call, void (*finish)(struct call *));
 /* Submits an encoded command as a write, and takes over the caller's reference to `command`.  One
  * call may submit several writes in turn. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
-/* Like call_write, but the node applies `program` only when it is ready (command_program.h), or
- * when the time in the request's ?wait= is up.  `program` must not be NULL. */
+/* Like call_write, but the write first waits until the guards of `program` hold, or its pops find
+ * keys (see "ready" in command_program.h).  When the time in the request's ?wait= is up, the node
+ * applies `program` anyway.  `program` must not be NULL. */
 void call_write_when_ready(struct call *call, struct blob *program, void (*finish)(struct call *));
 void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct call *));
 void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct call *));
@@ -320,9 +322,10 @@ const struct node_status *worker_node_status(struct worker *worker);
 /* Returns true if the node authenticates clients, because it runs with --auth or because
  * authentication was enabled through etcd's API. */
 bool call_auth_is_enabled(const struct call *call);
-/* Returns true if a request without a credential has full access.  That is so if authentication is
- * off.  It is also so if the node runs with --auth and --optional=auth, unless authentication was
- * enabled through etcd's API. */
+/* Returns true if a request without a credential has full access.  There are two such cases:
+ *   - Authentication is off.
+ *   - The node runs with --auth and --optional=auth, and nobody has enabled authentication
+ *     through etcd's API. */
 bool call_may_omit_credential(const struct call *call);
 /* Registers `stop` for a call whose response is a stream.  When the server shuts down, `stop` is
  * called once, and must end the stream now or soon.  Before the call ends, unregister the hook by

@@ -2,9 +2,9 @@
  * much of each resource a call holds.  All HTTP workers use the same budgets.
  *
  * If one client filled the node's request queues, the node would refuse the requests of all
- * clients.  So the budgets for reads, writes and watches are smaller than those queues.  When one
- * client has used up a budget, clients that hold much less may still exceed the budget (budget.h),
- * and the queues have room for their requests. */
+ * clients.  So the budgets for reads, writes and watches are smaller than those queues, and stop a
+ * greedy client before the queues are full.  The remaining room is for clients that hold much less,
+ * because a budget lets such clients exceed its limit (budget.h). */
 #include "client_budgets.h"
 
 #include <holdfast/admission.h>

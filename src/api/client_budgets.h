@@ -7,9 +7,9 @@
 #include "call.h"
 #include "http_worker.h"
 
-/* When a budget that all clients share is exceeded, the server waits this long, and then ends some
- * calls to make room.  It repeats this while the budget stays exceeded.  The delay gives the node
- * time to release the watches of the ended calls before the budget is checked again. */
+/* The time between two rounds of eviction, and before the first.  A round ends some calls because a
+ * budget that all clients share is exceeded.  An ended call does not release its watches at once,
+ * so an immediate second round would end more calls than necessary. */
 enum { EVICTION_DELAY_MS = 250 };
 
 void budgets_init(struct api *api);

@@ -28,9 +28,9 @@ static bool is_etcd_stream(const struct call *call)
 /* Returns true if the call belongs to `client`, and ending it would free some of the budget `which`
  * (memory or watches).
  *
- * For a stream of etcd's API, held[BUDGET_WATCHES] is no guide, because the stream's watches are
- * counted on its child calls.  But each watch also reserves memory on the stream's own call.  So
- * the function tests the stream's memory for both budgets. */
+ * In a stream of etcd's API, each watch has a call of its own, so the stream's held[BUDGET_WATCHES]
+ * does not count the watches.  But each watch does add to the stream's held[BUDGET_MEMORY].  So for
+ * a stream, test that field whatever `which` is. */
 static bool can_free(const struct call *call, enum api_budget which, uint64_t client)
 {
     if (call->client_key != client || call->is_evicted)

@@ -52,10 +52,13 @@ void api_handle(void *api, struct http_request *request)
     route_request(call);
 }
 
-/* The HTTP server calls this to cancel a waiting request, either because its client has hung up, or
- * because the server wants to close the connection to make room for other clients.  Returns true if
- * the request is being cancelled.  A hang-up cancels a read, but a write only if the write waits
- * for a condition (?wait=). */
+/* The HTTP server calls this to cancel a waiting request.  Either the client has hung up, or the
+ * server needs the connection's slot for other clients.  Returns true if the request is being
+ * cancelled.
+ *
+ * Reads and watches are cancelled for either reason, and so are writes that wait for a condition
+ * (?wait=).  Other writes carry on after a hang-up.  Opening a backup and defragmenting are
+ * cancelled only after a hang-up. */
 static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_reason why)
 {
     struct call *call = http_request_user(request);
@@ -243,8 +246,8 @@ static void on_refresh(int fd, short what, void *worker)
 {
     (void)fd, (void)what;
     worker_node_status(worker);
-    /* All workers share the budgets for memory and for watches.  Another worker's request may have
-     * exceeded a budget, while the calls that must be ended to make room belong to this worker.  So
+    /* All workers share the budgets for memory and for watches.  A request on another worker can
+     * exceed a budget, and this worker may then have to end some of its own calls to make room.  So
      * each worker checks the budgets periodically. */
     budgets_check(worker);
 }
@@ -279,9 +282,9 @@ bool worker_init(struct worker *worker, struct api *api, struct event_base *base
     TAILQ_INIT(&worker->calls);
     TAILQ_INIT(&worker->streams);
     worker->ops = memory_new_array(PROGRAM_OPS_MAX, sizeof *worker->ops);
-    /* Fill the worker's cached copy of the node's status.  Once the worker has its own thread, this
-     * call only requests a refresh.  Here it has no thread yet, so the call goes straight to the
-     * node, and fills the cache before returning. */
+    /* Fill the worker's cached copy of the node's status.  Do this before the worker gets its own
+     * thread: after that, worker_node_status only requests a refresh, and returns without waiting
+     * for it. */
     worker_node_status(worker);
     if (base == NULL && !init_own_loop(worker))
         return false;

@@ -151,9 +151,10 @@ struct api {
     struct budget budgets[API_BUDGETS];
     /* The budget for the request and response buffers of all workers' connections. */
     struct budget buffers;
-    /* The queue of writes that copy stored values, such as reverts (call.c).  Their size is known
-     * only afterwards, so many of them in parallel could evade a client's rate limit on bytes.  A
-     * client with such a limit therefore runs them one at a time. */
+    /* The queue of writes that copy stored values, such as reverts (call.c).  Only the result of
+     * such a write shows how many bytes it wrote.  If a client sent many at once, all would pass
+     * its limit on bytes per second before the first was counted.  So a client with that limit runs
+     * them one at a time. */
     struct {
         /* All queued writes, in order of arrival.  A write may run only if no earlier write of the
          * same client is in this list. */

@@ -26,9 +26,9 @@ static struct slice header(const struct call *call, const char *name)
 /* Returns a checksum of everything that decides what the request does.  Parameters that a retry may
  * change, such as the timeout, are left out.
  *
- * If requests to two different routes had the same checksum, one route's handler could get a result
- * that was stored for the other.  An attacker could craft such requests.  To prevent that, the
- * upper 16 bits are computed from the route alone. */
+ * The upper 16 bits depend only on the route, so that no choice of path or body can make the
+ * checksums of two routes collide.  With such a collision, an attacker could feed one route's
+ * handler a result that was stored for another route. */
 static uint64_t fingerprint(const struct call *call)
 {
     const uint64_t ignored = PARAMS_FORWARDED | PARAM_IDEMPOTENCY | PARAM_WAIT;

@@ -65,8 +65,8 @@ struct validator {
     const unsigned char *begin;
     unsigned depth, values;
     struct problem *problem;
-    /* If not NULL, the validator also writes a copy of the input in which every number is in
-     * quotes.  `copy` points to where the next byte goes. */
+    /* If not NULL, the validator also copies the input, and puts every number in quotes so that
+     * cJSON will not round it.  `copy` points to where the next byte goes. */
     char *copy;
     /* The input before this position has already been written to `copy`. */
     const unsigned char *copied;

@@ -88,11 +88,11 @@ static bool is_interrupted(struct call *call)
 /* ---- Reading the queue */
 
 /* Returns true if a listed key belongs to a client that holds or waits for this lock.  Such a key
- * has the form NAME/LEASE.  The listing contains only keys that end in the id of an existing lease.
- *
- * A key such as NAME/x/LEASE belongs to another lock, NAME/x.  A key such as "users/1" may be
- * ordinary data that ends in a lease id by chance.  So a key counts only if it is attached to the
- * lease that it names, or if the id is too long to be a coincidence. */
+ * has the form NAME/LEASE.  Every listed key ends in the id of an existing lease, but two kinds of
+ * key do not count:
+ *   - NAME/x/LEASE belongs to another lock, NAME/x.
+ *   - "users/1" may be ordinary data, although a lease 1 happens to exist.  So a key with a short
+ *     id (up to 32 bits) counts only if it is attached to that lease. */
 static bool is_candidate(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
@@ -150,8 +150,10 @@ static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relat
                            .number = number };
 }
 
-/* Like encode_if_waiting, for a `limit` above 1.  The waiter is certainly still waiting if all keys
- * in waiter->ahead still exist. */
+/* Encodes a transaction that applies `op` only if the waiter cannot hold the lock yet.  This is the
+ * variant for a lock that several clients may hold at once (`limit` > 1).  The transaction checks
+ * that the `limit` keys in `waiter->ahead` still exist, with the same create revisions and leases.
+ * While they do, there is no room for the waiter. */
 static struct blob *encode_if_all_ahead(const struct lock_waiter *waiter, struct kv_op op)
 {
     size_t key_size_max = waiter->name.size + LOCK_KEY_SUFFIX_MAX + 1;
@@ -212,7 +214,9 @@ void lock_queue_clean_up(struct call *call, struct blob *command)
     call_submit_op(cleanup, call_end);
 }
 
-/* Returns true if the waiter knows enough keys ahead of its own for encode_if_waiting. */
+/* Returns true if the waiter knows of enough keys ahead of its own in the queue to keep it from
+ * holding the lock.  That takes `limit` keys for a semaphore, and one key for a plain lock.
+ * encode_if_waiting builds its conditions from those keys. */
 static bool knows_keys_ahead(const struct lock_waiter *waiter)
 {
     return waiter->limit > 1 ? waiter->n_ahead >= waiter->limit : waiter->predecessor != NULL;
@@ -229,29 +233,30 @@ void lock_queue_abandon(struct call *call)
         guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
     is_first.scope = SCOPE_PREFIX;
     const struct kv_op unless_first[] = { is_first, dequeue };
-    /* `position` is the create revision of the waiter's key.  If this call wrote the key at that
-     * revision, no earlier attempt of the request shares the key, so delete it.  If a later attempt
-     * has rewritten the key since, the revision condition in `dequeue` keeps the key from being
-     * deleted. */
+    /* A client's lock request and its retries all write the same key, so this call must not delete
+     * a key that one of the others relies on.  If this call created the key (`position` is the
+     * key's create revision), none of the others wrote the key earlier.  If one has written the key
+     * since, `dequeue` deletes nothing, because its revision condition fails. */
     if (waiter->written_revision == waiter->position)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
     else if (waiter->counts_all_keys)
         lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
-    /* All retries of a request share one key, and another retry may already hold the lock.
-     * Deleting the key would then release that lock.  So delete the key only if the predecessor,
-     * the key just ahead in the queue, still exists.  That proves that no retry has got the lock
-     * yet.
+    /* An earlier attempt of this request wrote the same key, and may have told the client that it
+     * holds the lock.  Deleting the key would then release the lock behind the client's back.  So
+     * delete the key only if the key ahead of it in the queue still exists, which proves that the
+     * client is still waiting.
      *
-     * If `polls` is set, the predecessor proves nothing: it is no longer bound to its lease, so it
-     * may still exist after its owner has lost the lock.  In that case, leave the waiter's key
-     * until the waiter's lease expires. */
+     * That proof fails if the key ahead was detached from its lease (`polls`), because such a key
+     * stays after its owner has lost the lock.  In that case delete nothing.  Our key disappears
+     * when our lease expires. */
     else if (knows_keys_ahead(waiter) && !waiter->polls)
         lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
 }
 
 /* ---- Waiting for the predecessor */
 
-/* Returns true if the changes that the waiter's watch has returned may have brought its turn. */
+/* Returns true if the waiter may now hold the lock, judging by `changes`, which its watch has
+ * reported.  The waiter must then list the lock's queue again to find out. */
 static bool may_be_next(struct lock_waiter *waiter, const struct kv_page *changes)
 {
     struct kv_change change;
@@ -274,14 +279,16 @@ static uint64_t time_to_renewal_ms(const struct lock_waiter *waiter, uint64_t no
 static void on_watched(struct call *call)
 {
     struct lock_waiter *waiter = call->ctx;
-    /* Reset the request's start time, so that waiting for the lock does not get it logged as a slow
-     * request. */
+    /* Time spent waiting for the lock must not make the request count as slow in the log.  So reset
+     * the request's start time. */
     call->started_us = call_now_us(call);
     if (may_be_next(waiter, &call->op.watch.changes) || call->op.err == ERR_COMPACTED ||
         waiter->polls)
         waiter->needs_scan = true;
-    /* With a limit above 1, each change of the queue wakes all waiters.  They must not all renew
-     * their leases each time. */
+    /* If several clients may hold the lock at once (`limit` > 1), every change to the queue wakes
+     * every waiter.  A waiter normally renews its lease when it wakes, which would cause a flood of
+     * renewals.  So after a change that cannot have brought its turn, a waiter renews only if the
+     * renewal is due. */
     bool is_idle_change = call->op.watch.changes.size > 0 && !waiter->needs_scan;
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
@@ -345,7 +352,9 @@ static void set_predecessor(struct lock_waiter *waiter, const struct kv_item *it
     waiter->watch.upper = blob_slice(waiter->predecessor);
 }
 
-/* Like set_predecessor, for a `limit` above 1.  Called for each key ahead of the waiter's. */
+/* Notes that the key `item` is ahead of the waiter's key in the queue.  Used only for a lock that
+ * admits several holders (`limit` above 1).  The deletion of any key ahead may then admit the
+ * waiter, so its watch covers the whole queue. */
 static void add_key_ahead(struct lock_waiter *waiter, const struct kv_item *item)
 {
     if (waiter->ahead == NULL) {

@@ -21,15 +21,16 @@
  * Waiters that use etcd's API wait for those keys too, while REST waiters ignore them.  Both kinds
  * of waiter wait for every earlier candidate for `jobs`, so the lock works across the two APIs.
  *
- * A plain put to jobs/c can detach that key from the lease c.  Client `c` does not notice, and
- * still believes that it holds the lock.  So REST waiters count jobs/c as a candidate for as long
- * as the lease c exists, even if the key is detached.
+ * Someone may overwrite jobs/c with a put that names no lease, which detaches the key from the
+ * lease c.  Client `c` does not notice, and still believes that it holds the lock.  So REST waiters
+ * count jobs/c as a candidate for as long as the lease c exists, even if the key is detached.
  *
- * A client may retry its lock request, and all attempts then share one key.  When one attempt gives
- * up, another attempt may already have told the client that it holds the lock.  Deleting the key
- * would then release the lock without the client's knowledge.  So an attempt that gives up deletes
- * the key only if no other attempt has written it, or if another key is still ahead of it in the
- * queue. */
+ * A client may retry its lock request, and all attempts then share one key.  Suppose that one
+ * attempt gives up after another has told the client that it holds the lock.  Deleting the key
+ * would release the lock without the client's knowledge.  So an attempt that gives up deletes the
+ * key only in two safe cases:
+ *   - No other attempt has written the key.
+ *   - Another key is still ahead in the queue, so no attempt can have got the lock. */
 #ifndef API_LOCK_QUEUE_H
 #define API_LOCK_QUEUE_H
 
@@ -57,9 +58,9 @@ struct lock_waiter {
      * expect.  If false, it waits only for the keys of other candidates (NAME/LEASE), and ignores
      * unrelated keys under the prefix. */
     bool counts_all_keys;
-    /* The waiter holds the lock once fewer than this many keys are ahead of its own.  By default,
-     * the limit is 1.  For a higher limit, up to LOCK_HOLDERS_MAX, `ttl_ms` must be set and
-     * `counts_all_keys` must be false. */
+    /* How many clients may hold the lock at once: 1 by default, and at most LOCK_HOLDERS_MAX.  The
+     * waiter gets the lock once fewer than this many keys are ahead of its own key in the queue.  A
+     * limit above 1 requires that `ttl_ms` is set and `counts_all_keys` is false. */
     uint32_t limit;
     uint64_t lease;
     /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
@@ -67,8 +68,8 @@ struct lock_waiter {
     uint64_t ttl_ms;
     /* The time at which the waiter gives up and leaves the queue.  Ignored if `ttl_ms` is 0. */
     uint64_t deadline_ms;
-    /* A renewal of the lease may still be in progress at `deadline_ms`.  The renewal then gets at
-     * most this much extra time to finish.  Ignored if `ttl_ms` is 0. */
+    /* A grace period after `deadline_ms`, in which a renewal of the lease that is still in progress
+     * may finish.  Ignored if `ttl_ms` is 0. */
     uint32_t timeout_ms;
     void (*done)(struct call *call, enum lock_wait_result result);
     /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
@@ -94,8 +95,9 @@ struct lock_waiter {
      * `n_ahead` is the number of keys that it contained ahead of the waiter's. */
     bool found_own;
     uint64_t n_ahead;
-    /* With a `limit` above 1, this array has the first `limit` of the `n_ahead` keys.  While those
-     * keys exist, the waiter cannot hold the lock. */
+    /* Used only if the lock admits several holders (`limit` is above 1).  This array describes the
+     * keys ahead of the waiter's, but at most `limit` of them.  If the array is full, the waiter
+     * cannot get the lock as long as all these keys exist. */
     struct key_ahead {
         uint64_t position;
         uint64_t named_lease; /* The lease in the key's name. */
@@ -135,8 +137,9 @@ void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, cons
  * among the first `limit` in the queue.  Calls the waiter's `done` exactly once, however the wait
  * ends. */
 void lock_queue_enter(struct call *call, struct slice value);
-/* Removes the key that belongs to `lease` from the lock's queue, and then calls `finish`.  If that
- * key did not exist, the flag `otherwise` is set in the write's result. */
+/* Removes the key that belongs to `lease` from the lock's queue, and then calls `finish`.  The
+ * write is a transaction: "if the key exists, delete it".  If the key did not exist, the write's
+ * result has `otherwise` set, which means that the `else` branch ran. */
 void lock_queue_remove(struct call *call, uint64_t lease, void (*finish)(struct call *));
 
 /* Call when a request stops waiting for a lock without having got it.  Deletes the request's key

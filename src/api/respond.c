@@ -154,10 +154,11 @@ static void add_browser_headers(const struct call *call, int status, struct repl
     add_header(h, "Access-Control-Expose-Headers", "*");
     if (call->allows_cookie)
         add_header(h, "Access-Control-Allow-Credentials", "true");
-    /* Status 204 is the answer to a CORS preflight request.  Browsers never let "*" cover the
-     * header Authorization, so name that header.  For a request with cookies, they ignore "*"
-     * altogether.  So also name what a watch with a cookie needs: the header Last-Event-ID, and the
-     * method of DELETE /watch/cookie. */
+    /* Status 204 answers a CORS preflight request, so list the allowed methods and headers.  The
+     * wildcard "*" is not enough, for two reasons:
+     *   - Browsers never let "*" cover the header Authorization.
+     *   - Browsers ignore "*" in a request with cookies.  A watch that logs in with a cookie
+     *     needs the header Last-Event-ID, and the method DELETE for /watch/cookie. */
     if (status == 204) {
         add_header(h, "Access-Control-Allow-Methods", call->allows_cookie ? "DELETE" : "*");
         add_header(h, "Access-Control-Allow-Headers", "*, Authorization, Last-Event-ID");
@@ -231,9 +232,9 @@ void call_record_response(struct call *call, int status, uint64_t size)
 static void make_headers(struct call *call, int status, struct reply_headers *headers)
 {
     headers->n = 0;
-    /* The common headers reveal this node's name, the leader's address and the revision.  The REST
-     * API (`dialect` is NULL) sends them with every response.  The etcd-compatible API sends them
-     * only on success. */
+    /* The common headers are Holdfast-Node, Holdfast-Leader and Holdfast-Revision.  The REST API
+     * (`dialect` is NULL) sends them with every response.  The etcd-compatible API sends them only
+     * on success. */
     if (call->dialect == NULL || status == 200)
         reply_common_headers(call->worker, call->is_secure, call_node(call), headers);
     add_call_headers(call, status, headers);

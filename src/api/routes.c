@@ -297,9 +297,10 @@ static bool is_safe_without_origin(const struct call *call)
                           route->handle == health_get || route->handle == metrics_get);
     if (call->rpc != NULL || is_monitoring)
         return true;
-    /* Return true only if the request cannot succeed without a token, which a hostile web page does
-     * not know.  The port for health probes needs no token.  Neither does a request with a client
-     * certificate, and a browser sends its certificate for any page. */
+    /* The request is safe if it needs a token, because a hostile web page does not know the token.
+     * No token is needed on the port for health probes, where credentials are optional, or with a
+     * client certificate.  A certificate is no protection, because the browser sends it for a
+     * hostile page too. */
     return !call->is_probe && !call_may_omit_credential(call) &&
            http_request_certificate(call->http) == NULL;
 }

@@ -10,8 +10,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* Anonymous clients are guaranteed 1/8 of the limit.  Once the limit is reached, clients that hold
- * little can still be served from the *overdraft*, an extra allowance of 1/3 of the limit. */
+/* These are divisors of a budget's limit.  The anonymous clients together may always use 1/8 of the
+ * limit, however much the authenticated clients use.  The *overdraft* is an extra 1/3 on top of the
+ * limit.  It is only for clients that use little, so that they are still served when others have
+ * used up the budget. */
 enum { ANONYMOUS_PART = 8, OVERDRAFT_PART = 3 };
 
 /* A client that uses the overdraft must leave some of it free for smaller clients: 1/4 of what the
@@ -73,17 +75,17 @@ void budget_init(struct budget *budget, uint64_t limit)
 }
 
 /* Returns true if a client that holds `held` may take `amount` more, even though the pool would
- * then exceed `limit`.  To qualify, the client must end up with at most half as much as the largest
- * holder. */
+ * then exceed `limit`.  This keeps one large client from locking out the small ones.  A client
+ * counts as small if `held` + `amount` is at most half of what the largest client holds. */
 static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held, uint64_t amount)
 {
     uint64_t most = held_by(RB_MAX(budget_amounts, &pool->amounts));
     if (held + amount > most / 2)
         return false;
     pool->contested = true;
-    /* Small clients may use a margin above `limit`.  But the largest holder may be above `limit`
-     * all by itself, because budget_add accepts any amount.  Its excess must not use up the margin,
-     * so leave that excess out of `used`. */
+    /* The largest holder may be far above `limit` all by itself, because budget_add accepts any
+     * amount.  If that counted in full, no smaller client could ever overdraw.  So count the
+     * largest holder as holding at most `limit`. */
     uint64_t used = pool->used - (most > limit ? most - limit : 0);
     /* The pool may exceed `limit` by a margin of limit / OVERDRAFT_PART.  One client must not use
      * up that margin and lock out smaller clients.  So the more a client already holds, the more of

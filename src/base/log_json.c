@@ -114,9 +114,9 @@ static void put_pairs(struct json *line, const char *format, va_list args, struc
 void log_json(struct json *line, const char *when, const char *level, const char *node,
               const char *sentence, const char *format, va_list args)
 {
-    /* The buffer is larger than a log line on purpose, so that vsnprintf does not cut off the
-     * values that follow a very long one.  put_member then shortens the long value, so that all
-     * values fit into the line. */
+    /* `text` holds the printed key=value pairs, and is larger than a log line on purpose.
+     * Otherwise one very long value could fill the buffer, and vsnprintf would drop the pairs after
+     * it.  put_member later shortens a long value to fit the log line. */
     char text[2 * LOG_LINE_MAX];
     va_list copy;
     va_copy(copy, args);

@@ -76,9 +76,9 @@ uint64_t memory_limit(void)
     return limit_bytes;
 }
 
-/* The flag `is_trimming` keeps two threads from calling malloc_trim at once.  If a sanitizer or
- * jemalloc has replaced malloc, glibc's own allocator is still uninitialized.  malloc_trim then
- * initializes it, and that step is not thread-safe. */
+/* Only one thread at a time may call malloc_trim, which `is_trimming` ensures.  If a sanitizer or
+ * jemalloc has replaced malloc, nothing has initialized glibc's own allocator yet.  The first
+ * malloc_trim initializes it, and that is not thread-safe. */
 void memory_trim(void)
 {
 #ifdef __GLIBC__

@@ -14,9 +14,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* A node that hangs delays the backup by one timeout, so the timeout should be short.  But it must
- * be long enough for a slow cluster.  So it doubles while no node answers in time, and then shrinks
- * slowly. */
+/* The timeout for fetching entries adapts between these limits.  A long timeout lets a hung node
+ * hold up the backup, but a short one never succeeds on a slow cluster.  So the timeout doubles
+ * after a fetch fails by timing out, and shrinks by 1/16 after each successful fetch. */
 enum { TIMEOUT_MIN_MS = 500, TIMEOUT_MAX_MS = 30 * 1000, TIMEOUT_DECAY_PART = 16 };
 
 struct question {

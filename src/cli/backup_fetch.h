@@ -24,14 +24,15 @@ enum fetch_outcome {
 struct fetched {
     enum fetch_outcome outcome;
     /* The response, which the caller frees.  After FETCH_OK, result->json has the encoded block.
-     * After FETCH_FAILED, the result says why, unless its `error` is HOLDFAST_OK: the node has then
-     * sent something that this program cannot decode. */
+     * After FETCH_FAILED, result->error says why the request failed.  If that is HOLDFAST_OK, the
+     * node did answer, but the answer could not be decoded. */
     struct holdfast_result *result;
     struct entry_block block; /* After FETCH_OK, the decoded block.  It points into `result`. */
 };
 
-/* Fetches the block that begins at *place.  If `place` is NULL, fetches an empty block at the end
- * of the log.  `is_stored` tells the cluster that a backup has everything up to *place. */
+/* Fetches a block of log entries that begins at *place.  If `place` is NULL, the block is empty,
+ * and only says where the log ends.  Set `is_stored` if everything up to *place is already backed
+ * up.  The cluster uses that report to measure how far the backup lags. */
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored);
 
 /* Refreshes the list of nodes that backup_fetch can turn to.  Call this after FETCH_OK, now and

@@ -1,14 +1,18 @@
 /* backup_follow.c - the loop of a continuous backup.
  *
- * Several times a second, the loop fetches the newly committed log entries, and appends them
- * durably to the *current* chain (backup_chain.h).
+ * A *chain* is a full backup plus the log entries that were committed after it (backup_chain.h).
+ * Several times a second, the loop fetches the newly committed entries, and appends them durably to
+ * the *current* chain.
  *
- * To begin a new chain, a child process downloads a full backup.  That may take longer than the
- * nodes keep their entries, so the *next* chain receives all entries from the start of the
- * download.  The current chain receives them too, until the next one is complete and replaces it.
- * So the folder has no gap, even if the download fails.
+ * From time to time, the loop begins the *next* chain:
  *
- * Once following has begun, no error ends it.  The loop reports the error and tries again. */
+ *   1. A child process starts to download a full backup.
+ *   2. During the download, the loop appends each new entry to both chains.  The next chain needs
+ *      the entries now, because the nodes may have dropped them by the end of the download.  The
+ *      current chain needs them in case the download fails.
+ *   3. When the download is complete, the next chain becomes the current one.
+ *
+ * Once the loop is running, no error ends it.  The loop reports the error and tries again. */
 #include "backup_follow.h"
 
 #include "backup_fetch.h"
@@ -71,11 +75,12 @@ struct follower {
     struct fetcher fetcher;
     struct chain current, next;
     pid_t download; /* The process that downloads the next chain's full backup, or 0. */
-    /* Where the entries of the chains end.  Valid only while one of their writers is open. */
+    /* The position in the cluster's log up to which entries have been fetched.  The next fetch
+     * continues from there.  Valid only while `current.writer` or `next.writer` is open. */
     struct log_place place;
     bool has_fetched; /* True once a node has answered with a block. */
-    /* When the loop may next begin a download, store an empty block, and refresh the list of
-     * members.  These times are on the monotonic clock. */
+    /* The earliest times, on the monotonic clock, for the next download of a full backup, the next
+     * write of a block without entries, and the next refresh of the list of members. */
     uint64_t download_ms, idle_block_ms, learn_ms;
     uint64_t download_pause_ms;
     /* The kind of trouble that was last reported.  Lasting trouble is reported only once. */
@@ -120,7 +125,8 @@ static bool has_place(const struct follower *follower)
     return is_open(&follower->current) || is_open(&follower->next);
 }
 
-/* If the last file cannot be finished, it stays open, and can be restored all the same. */
+/* Finishes the chain's last file, and closes the writer.  A failure to finish the file is ignored:
+ * the file then keeps its ".open" name, and a restore reads such a file too. */
 static void end_chain(struct chain *chain)
 {
     if (is_open(chain))
@@ -199,7 +205,9 @@ static const char *why_new_chain(const struct follower *follower, const struct e
     });
 }
 
-/* The child must not outlive a parent that is killed, because it shares the folder's lock. */
+/* Runs in the child process: downloads a full backup, and exits.  The child inherits the lock on
+ * the backup folder.  If the child outlived a killed parent, it would block other backups, so it
+ * asks the kernel to kill it when the parent dies. */
 static _Noreturn void run_download(struct follower *follower, pid_t parent)
 {
     struct backup_position position;
@@ -223,8 +231,9 @@ static void discard_next_chain(struct follower *follower)
     follower->download_pause_ms = min_u64(2 * follower->download_pause_ms, DOWNLOAD_PAUSE_MAX_MS);
 }
 
-/* Begins a chain whose first block is `block`.  The download is requested after that block was
- * made, so the full backup includes at least the entries before the block.  Returns 0 or an
+/* Begins a new chain, which is a full backup plus the log entries that follow it.  Stores `block`
+ * as the chain's first entries, and then forks a child that downloads the full backup.  The backup
+ * is thus taken later than `block`, so no entries are missing between the two.  Returns 0 or an
  * errno. */
 static int begin_next_chain(struct follower *follower, const struct entry_block *block,
                             struct slice bytes)
@@ -253,8 +262,10 @@ static int begin_next_chain(struct follower *follower, const struct entry_block 
     return 0;
 }
 
-/* Returns true if the next chain's entries continue the full backup that was downloaded for it.
- * They do not if the cluster was replaced during the download. */
+/* Returns true if the log entries collected in `follower->next` can be replayed on top of the
+ * downloaded backup, whose data ends at `position`.  Both must come from the same cluster and
+ * history, with no gap between them.  The check fails if the cluster was replaced during the
+ * download. */
 static bool belongs_to_next_chain(const struct follower *follower,
                                   const struct backup_position *position)
 {
@@ -263,8 +274,11 @@ static bool belongs_to_next_chain(const struct follower *follower,
            position->index >= begin->index;
 }
 
-/* Makes the next chain the current one if its full backup has arrived, and otherwise discards it.
- * A backup gets its final name only after it has been verified, so the file is proof enough. */
+/* Called when the process that downloads the next chain's full backup has ended.  If the download
+ * succeeded, the next chain becomes the current one.  Otherwise the next chain is discarded.
+ *
+ * The process's exit status is not needed.  A backup file gets its final name only after it has
+ * been verified, so a file with that name shows that the download succeeded. */
 static void on_download_ended(struct follower *follower)
 {
     struct stored_backup newest = { .is_readable = true };
@@ -284,8 +298,10 @@ static void on_download_ended(struct follower *follower)
     follower->next = NO_CHAIN;
     follower->download_pause_ms = DOWNLOAD_PAUSE_MIN_MS;
     follower->download_ms = clock_monotonic_ms() + DOWNLOAD_PAUSE_MIN_MS;
-    /* The old chain went on during the download, so it must be compared with the new chain's end.
-     */
+    /* Rotation keeps an old backup if its log entries reach a later revision than `newest`.  The
+     * previous backup went on collecting entries during the download, so it could look later than
+     * the new one and be kept.  The new backup has collected those entries too, so count them in
+     * `newest`. */
     newest.position.revision = max_u64(newest.position.revision, follower->current.revision);
     if (follower->session->flags.backups_kept > 0)
         backup_save_rotate(&follower->session->flags, follower->folder, &newest);
@@ -339,7 +355,9 @@ static bool store(struct follower *follower, const struct entry_block *block, st
     return true;
 }
 
-/* Stores the block, and begins a new chain if one is due.  Returns true if more entries wait. */
+/* Saves a block of log entries that was fetched from a node.  If a new full backup is due, also
+ * starts it, with a new chain of entries (backup_chain.h).  Returns true if the node has more
+ * entries to fetch.  Returns false if it has none, or if saving has failed. */
 static bool on_block(struct follower *follower, const struct entry_block *block, struct slice bytes)
 {
     uint64_t now_ms = clock_monotonic_ms();
@@ -370,8 +388,11 @@ static bool on_block(struct follower *follower, const struct entry_block *block,
     return !entry_block_is_complete(block);
 }
 
-/* A download that is under way may finish.  It then gives a short chain, which is better than none
- * if the backup falls behind again and again. */
+/* Ends both chains, because the cluster cannot supply the entries that would continue them.
+ *
+ * If the next chain's full backup is still being downloaded, the download is not cancelled.  That
+ * chain will be short.  But a continuous backup that keeps falling behind might otherwise never
+ * complete a new chain. */
 static void on_gap(struct follower *follower, const struct holdfast_result *result)
 {
     if (result->error == HOLDFAST_COMPACTED)
@@ -383,8 +404,9 @@ static void on_gap(struct follower *follower, const struct holdfast_result *resu
     end_chain(&follower->next);
 }
 
-/* Entries cannot be restored without their full backup.  So if that file has been deleted, the
- * chain must end, and the cluster must no longer count its entries as saved. */
+/* Ends the current chain (a full backup and the log entries after it) if the file of its full
+ * backup has been deleted.  The entries cannot be restored without that file, so the cluster must
+ * no longer be told that they are backed up. */
 static void check_full_backup(struct follower *follower)
 {
     char path[SUMS_PATH_MAX];
@@ -403,8 +425,12 @@ static bool is_refusal(const struct holdfast_result *result)
            result->error == HOLDFAST_NOT_FOUND;
 }
 
-/* Fetches and stores one block.  Returns COMMAND_CONTINUE, or the exit status if the cluster has
- * refused the very first request.  Sets *has_more if further entries are waiting. */
+/* Fetches the next block of committed log entries from the cluster, and stores it.  Sets *has_more
+ * if further entries are waiting.
+ *
+ * Normally returns COMMAND_CONTINUE, even after a failure, so that the caller tries again.  But if
+ * no fetch has worked yet, and the error is one that waiting will not fix (is_refusal), returns the
+ * exit status. */
 static int step(struct follower *follower, bool *has_more)
 {
     const struct log_place *place = has_place(follower) ? &follower->place : NULL;

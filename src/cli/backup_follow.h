@@ -7,8 +7,10 @@
 
 #include <stdint.h>
 
-/* A chain is never replaced because of its size before its entries take this much.  They are
- * replayed in seconds, and a small store should not be downloaded all the time. */
+/* A chain is a full backup plus the log entries that follow it.  A new chain begins when the
+ * entries grow as large as the full backup, but they must also reach this size.  Without this
+ * minimum, a small store would download a new full backup all the time.  A restore replays this
+ * many bytes of entries in seconds. */
 enum { CHAIN_ENTRIES_BYTES_MIN = 256 * 1024 * 1024 };
 
 /* The facts that decide whether a chain (backup_chain.h) should be replaced by a new one. */

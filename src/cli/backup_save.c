@@ -47,8 +47,9 @@ struct target {
     struct holdfast_snapshot snapshot;
     char node[HOLDFAST_URL_MAX];
     uint64_t written;
-    /* Why no cluster could be restored from the snapshot's Raft index and term
-     * (backup_file_check_index), or NULL.  It is set only for a backup to standard output. */
+    /* The error text if the snapshot's Raft index or term is invalid (backup_file_check_index), or
+     * NULL.  Only a backup to standard output uses this field, because a file is verified in full
+     * after the download. */
     const char *fault;
     /* The backup's revision and timeline, which say how recent its data is.  verify() sets this
      * field. */
@@ -458,8 +459,9 @@ int backup_save_rotate(const struct client_flags *flags, const char *folder,
     enum backup_fate *fates = memory_grow(NULL, n + 1, sizeof *fates);
     backup_rotation_decide(backups, n, newest, flags->backups_kept, fates);
     for (size_t i = 0; i < n && code == 0; i++) {
-        /* A chain's entries go beyond its full backup, and may have writes that the cluster has
-         * lost since, for example because its nodes were put back to old copies of their disks. */
+        /* Keep an expired backup if the log entries saved with it reach a higher revision than the
+         * newest backup.  Those entries may hold writes that the cluster has lost, for example
+         * because its nodes were put back to old copies of their disks. */
         if (fates[i] == BACKUP_EXPIRED &&
             chain_last_revision(folder, backups[i].name) > newest->position.revision)
             fates[i] = BACKUP_LATER_REVISION;

@@ -19,8 +19,9 @@ int backup_save_to_folder(struct session *session, const char *folder);
  * backups have left there.  The folder stays locked until the caller closes *fd.  Returns 0 or an
  * errno value, and prints no error. */
 int backup_save_lock_folder(const char *folder, int *fd);
-/* Deletes the backups in the locked `folder` that `newest` replaces, beyond the number in --keep.
- */
+/* Deletes old backups from the locked `folder`, and keeps as many recent ones as --keep says.
+ * `newest` is the backup that was just made.  An old backup is never deleted if it is unreadable,
+ * or may hold data that `newest` lacks.  Returns an exit status. */
 int backup_save_rotate(const struct client_flags *flags, const char *folder,
                        const struct stored_backup *newest);
 

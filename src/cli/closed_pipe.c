@@ -1,5 +1,6 @@
-/* closed_pipe.c - polls standard output in a thread, because the main thread is blocked in a call
- * of the client library. */
+/* closed_pipe.c - ends the process when the reader of its standard output closes the pipe.  A
+ * separate thread waits for that, because the main thread is blocked in a call of the client
+ * library. */
 #include "closed_pipe.h"
 
 #include <holdfast/command_line.h>
@@ -29,7 +30,8 @@ void closed_pipe_guard_begin(struct closed_pipe_guard *guard)
     if (fstat(STDOUT_FILENO, &output) != 0 ||
         !(S_ISFIFO(output.st_mode) || S_ISSOCK(output.st_mode)))
         return;
-    /* If there is no descriptor or thread to be had, the next write still ends the command. */
+    /* A failure to create the eventfd or the thread is ignored.  The command then notices a closed
+     * pipe only later, when its next write to standard output fails. */
     guard->stop_fd = eventfd(0, EFD_CLOEXEC);
     if (guard->stop_fd >= 0 && pthread_create(&guard->thread, NULL, await_close, guard) != 0) {
         close(guard->stop_fd);

@@ -197,9 +197,10 @@ static void defragment_all(struct run *run)
         defragment_group(run, true);
 }
 
-/* Chooses the nodes to defragment: all cluster members except witnesses, which have no data.  With
- * --only-endpoints, it chooses the client's configured endpoints instead.  The endpoints are not
- * used otherwise, because the default endpoints may include addresses where no node runs. */
+/* Chooses the nodes to defragment.  Normally these are the members that the cluster lists in
+ * `info`, except witnesses, which have no data.  The client's own list of endpoints would be a poor
+ * default, because it may include addresses where no node runs.  --only-endpoints selects that list
+ * anyway. */
 static void find_targets(struct run *run, const struct holdfast_result *info)
 {
     char urls[HOLDFAST_NODES_MAX][HOLDFAST_URL_MAX];

@@ -84,8 +84,8 @@ static bool is_cancelled(void *arg)
     return cancelled_by != 0;
 }
 
-/* libholdfast calls this function on one of its own threads, so it only sets atomic flags and wakes
- * the main thread. */
+/* Tells the main thread that the lock is lost.  This callback runs on a thread of libholdfast, so
+ * it only sets atomic flags and leaves the rest to the main thread. */
 static void on_lock_lost(void *arg, bool revoked)
 {
     struct lock *lock = arg;
@@ -304,8 +304,9 @@ static bool start(struct lock *lock, char **argv)
     return lock->child > 0;
 }
 
-/* Reaps all children that have exited, including adopted orphans.  Returns true if the command
- * itself has exited, and stores its exit status in *status when it reaps it. */
+/* Reaps all children that have exited, including adopted orphans.  If the command's own process is
+ * among them, stores its exit status in *status.  Returns true if the command has exited, whether
+ * now or earlier. */
 static bool has_ended(struct lock *lock, int *status)
 {
     for (;;) {
@@ -446,9 +447,9 @@ static void on_alarm(int number)
 /* Reports that the lock is lost, and exits.  If a child command is still running, first waits for
  * it to end.
  *
- * Without a child command, this exit is the user's only sign that the lock is gone, so the exit
- * must be prompt.  A timer interrupts the error message if standard error blocks.  The lease is
- * left to expire, instead of being revoked. */
+ * Without a child command, this exit is the user's only sign that the lock is gone, so nothing may
+ * delay it.  Printing could block on standard error, so a timer interrupts the write.  Revoking the
+ * lease could block too, so the lease is left to expire. */
 static _Noreturn void exit_lost(const struct lock *lock)
 {
     const struct timeval tick = { .tv_usec = POLL_MS * 1000 };

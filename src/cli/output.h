@@ -16,8 +16,8 @@
 struct holdfast_result *client_request(struct session *session, const char *method,
                                        const char *path, cJSON *object);
 enum { PATH_TEXT_MAX = 1024 };
-/* Builds a URL path in `out` from `folder`, the percent-encoded `name`, and `rest`, as in
- * "/cluster/members/", "node1" and "/promote". */
+/* Joins `folder`, `name` and `rest` into a URL path in `out`, and percent-encodes `name` on the
+ * way.  Example arguments are "/cluster/members/", "node1" and "/promote". */
 void client_path(char out[PATH_TEXT_MAX], const char *folder, const char *name, const char *rest);
 
 /* Returns true if the call failed because of credentials, permissions or TLS.  Asking other nodes

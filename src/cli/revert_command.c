@@ -78,9 +78,13 @@ static void print_reverted(const struct client_flags *flags, const struct holdfa
             reverted->to);
 }
 
-/* Ends a revert whose preview found nothing to change, and frees `preview`.  Returns the exit
- * status.  The command succeeds, unless the user named a single `key` that was skipped or has no
- * history.  A key without a history was probably mistyped, or was meant as a prefix. */
+/* Ends a revert whose preview found nothing to change, frees `preview`, and returns the exit
+ * status.
+ *
+ * `key` is empty if the user gave a prefix, and having nothing to change then counts as success.
+ * If the user named one key, the command fails in two cases:
+ *   - The revert skipped the key, because keys with a lease or a time to live are not reverted.
+ *   - The key has no history.  It was probably mistyped, or was meant as a prefix. */
 static int finish_unchanged(struct session *session, struct holdfast_bytes key,
                             struct holdfast_result *preview)
 {

@@ -93,9 +93,8 @@ static void add_status(struct status_table *status_table, const char *address,
     cJSON_AddItemToArray(status_table->rows, row);
 }
 
-/* Returns true if `member` of a new cluster is running, and is waiting for the other members to
- * start.  table->waiting_for lists the members that are still missing, and every other member
- * counts as running.
+/* Returns true if a new cluster is still waiting for some of its members, and `member` is not among
+ * the missing ones (table->waiting_for).  We conclude that `member` is running, and is waiting too.
  *
  * We cannot ask the member itself, because its HTTP address is unknown.  Members announce that
  * address through the Raft log, which is still empty. */

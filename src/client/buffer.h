@@ -31,9 +31,9 @@ void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
 void param_add(struct buffer *target, const char *text);
 void param_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 void param_optional(struct buffer *target, const char *name, struct holdfast_bytes bytes);
-/* Like param_bytes, but appends nothing if `bytes.data` is NULL.  Use it for a parameter that must
- * not be empty.  The node then refuses an empty one, where leaving it out would select more keys.
- */
+/* Like param_bytes, but appends nothing if `bytes.data` is NULL.  Unlike param_optional, it does
+ * append an empty value.  Use it for filters such as `key`: the node rejects an empty `key=`,
+ * whereas dropping the filter would silently select more keys than the caller meant. */
 void param_if_set(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 /* Zeroes a secret; unlike memset, the compiler cannot leave it out. */
 void wipe_secret(void *secret, size_t size);

@@ -82,9 +82,10 @@ static bool is_for_sink(const struct sending *sending)
 /* Passes a piece of the response body to the application's callbacks.  Returns `size`, or 0 to make
  * libcurl abort the transfer.
  *
- * The library normally makes fork() wait while a thread is inside libcurl (fork.h).  But a callback
- * may itself call fork(), so forking is allowed while the callbacks run.  The child process may
- * then return from the callback to this function, where it aborts its copy of the transfer. */
+ * The library normally makes fork() wait while a thread is inside libcurl (fork.h).  A callback
+ * that called fork() would then wait for its own thread, so forks are allowed while the callbacks
+ * run.  If a callback does fork, both processes may return here.  The child then aborts its copy of
+ * the transfer. */
 static size_t write_to_sink(struct sending *sending, const char *data, size_t size)
 {
     const struct holdfast_sink *sink = sending->sink;

@@ -68,8 +68,10 @@ static void in_parent(void)
     pthread_rwlock_unlock(&in_curl);
 }
 
-/* In the child of a fork, replaces the inherited socket `fd` by an unconnected socket.  That lets
- * go of the parent's connection, but keeps the number `fd` from being reused for an unrelated file.
+/* In the child of a fork, replaces the inherited socket `fd` by an unconnected socket, so that the
+ * child neither uses the parent's connection nor keeps it open.  Merely closing `fd` would be
+ * unsafe: an unrelated file could get the same number, and a call in progress could then write to
+ * that file.
  *
  * It is safe to set FD_CLOEXEC in a separate step, because the child has no other thread that could
  * call exec in between. */

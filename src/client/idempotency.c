@@ -17,11 +17,11 @@
 #include <string.h>
 
 enum {
-    /* When the library generates an idempotency key, it asks the cluster to keep the key for the
-     * call's timeout plus this margin.  A client process often exits before it can tell the cluster
-     * to forget a key.  Such keys take up space until they expire, so the margin is only a few
-     * minutes.  If the write's outcome becomes unknown, the library asks for WINDOW_FULL_S
-     * instead. */
+    /* The cluster must remember a write's idempotency key while the library may still retry.  For a
+     * key that the library generates, it asks for the call's timeout plus this margin.  The margin
+     * is short because clients often exit without releasing their keys, which then take up space
+     * until they expire.  After an attempt with an unknown outcome, the retries ask for
+     * WINDOW_FULL_S. */
     WINDOW_SLACK_S = 5 * 60,
     /* The retention time that the client requests when an idempotency key should be kept as long as
      * possible.  The node caps it at its --idempotency-window. */

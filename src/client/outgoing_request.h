@@ -24,14 +24,15 @@ struct request {
      * an empty body. */
     const char *content_type;
     struct holdfast_bytes body;
-    /* True if the request changes data.  Once it may have arrived, it must not be sent again
-     * without an idempotency key. */
+    /* True if the request changes data.  If a node may already have received such a request,
+     * sending it again could apply the change twice.  A retry is then safe only with an idempotency
+     * key. */
     bool is_write;
     /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
     bool takes_timeout;
-    /* How long the node may wait until the batch or transaction can succeed (?wait=), or 0.  This
-     * time is not part of any timeout.  retry.c reduces it for each attempt to the time that is
-     * left. */
+    /* How long the node may hold a batch or transaction that cannot succeed yet (?wait=), or 0.
+     * The call's timeout starts only after this time.  On a retry, retry.c sends only the part of
+     * this time that is left. */
     uint32_t wait_ms;
     /* True if the caller wants the raw response.  The body then need not be JSON, and an error
      * response is returned to the caller instead of causing a retry on another node. */

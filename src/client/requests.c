@@ -331,9 +331,9 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
     struct buffer body = { 0 };
     if (revert != NULL)
         memcpy(&r, revert, revert->size < sizeof(r) ? revert->size : sizeof(r));
-    /* The server takes an empty prefix to mean all keys, so a prefix that is empty by accident must
-     * not be sent.  Treat any non-NULL key or prefix as given, even an empty one.  The checks below
-     * then refuse it. */
+    /* The server takes an empty prefix to mean all keys.  To prevent accidents, the caller must ask
+     * for that with `all`.  A key or prefix that is empty but not NULL counts as set here, so that
+     * the checks below refuse it. */
     bool is_key = r.key.data != NULL || r.key.size > 0;
     bool is_prefix = r.prefix.data != NULL || r.prefix.size > 0;
     bool has_one_selection = r.all ? !is_key && !is_prefix : is_key != is_prefix;
@@ -457,9 +457,9 @@ static bool takes_extras(const struct holdfast_op *op)
 
 static void add_extras(struct buffer *body, const struct holdfast_op_extras *extras)
 {
-    /* Send `to` even if it is empty, so that the node refuses the request.  Leaving it out would
-     * change the meaning of a pop: with `to`, a pop only marks a queue item as taken, but without
-     * `to` it deletes the item. */
+    /* A pop with `to` marks a queue item as taken, but a pop without `to` deletes the item.  So if
+     * the caller has set `to` to an empty string, do not leave it out.  Send it, and the node will
+     * refuse the request. */
     if (extras->to.data != NULL)
         buffer_json_bytes(body, "to", extras->to);
     if (extras->delimiter.data != NULL)

@@ -44,14 +44,15 @@ enum {
     WRITE_AGAIN_MIN_MS = 50,
     LEARN_MS = 500, /* The longest time that a call spends on refreshing the list of members. */
     LEARN_EVERY_MS = 30 * 1000,
-    /* Each time that a call has tried all nodes without success, it doubles its pause before trying
-     * again, and also its timeout for asking a node whether it is ready.  This is the most
-     * doublings in one call. */
+    /* A call tries the nodes in rounds.  After each failed round, the call doubles its pause, and
+     * also its timeout for asking a node whether it is ready.  The doubling stops after this many
+     * rounds. */
     DOUBLINGS_MAX = 5,
-    /* So that one dead node cannot use up a call's time, an attempt normally gets only half of the
-     * remaining time, and connecting gets only a quarter.  If the half or the quarter is no longer
-     * than its constant here, even a healthy node might not make it.  That step then gets all the
-     * remaining time. */
+    /* One dead node must not use up a call's time.  So an attempt normally gets only half of the
+     * remaining time, and connecting gets only a quarter.  But near the deadline, such a share
+     * would be too short even for a healthy node.  An attempt therefore gets all the remaining time
+     * unless its half exceeds ATTEMPT_SHARE_MIN_MS.  Likewise, connecting gets all of it unless its
+     * quarter exceeds CONNECT_SHARE_MIN_MS. */
     ATTEMPT_SHARE_MIN_MS = 300,
     CONNECT_SHARE_MIN_MS = 200,
     /* A call does not refresh the list of members unless it has more than this time left. */
@@ -68,15 +69,16 @@ struct call {
     /* The only node that may be asked, if the application named one.  Otherwise NULL. */
     const char *only;
     uint64_t deadline_ms;
-    /* When the request's `wait_ms` is over, or 0 if the request does not wait.  The call's timeout
-     * begins only then. */
+    /* The time until which the node may hold the request (`wait_ms`), or 0 if the request does not
+     * wait.  The call's timeout counts from this time. */
     uint64_t wait_until_ms;
     /* A time shortly before the deadline.  From then on, the request is sent even to nodes that
      * report that they are not ready. */
     uint64_t last_resort_ms;
     struct write_key key;
-    /* True if a node has refused the idempotency key, so that the write is repeated without it.  A
-     * call with `only` set normally gets a single attempt, and this flag allows it a second one. */
+    /* True if a node has refused the idempotency key.  The write is then sent again without the
+     * key.  That retry is allowed even if the call is tied to one node (`only`), and so would
+     * normally get a single attempt. */
     bool dropped_key;
     struct round round;
     unsigned rounds; /* How many passes over all nodes have failed so far. */
@@ -107,9 +109,11 @@ static void exclude_lookup(struct call *call, uint64_t lookup_ms)
     call->last_resort_ms += lookup_ms;
 }
 
-/* Updates the client's knowledge of the nodes and of the leader after an exchange with `node`.
- * Stores the target of a redirect in `call->next`.  If `ready` is true, any response except a 503
- * also marks the node as ready to serve. */
+/* Records what the exchange with `node` has shown: whether that node works, and which node leads.
+ * If the response is a redirect, stores its target in `call->next`.
+ *
+ * Pass true for `ready` if a response other than 503 proves that `node` can serve requests.  The
+ * client then skips the readiness check (GET /readyz) of that node for a while. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
                        bool ready)
 {
@@ -215,9 +219,9 @@ static enum verdict handle_error_response(struct call *call, const char *node, c
     if (!response_read_error(call->result, json, &retryable)) {
         if (!call->request->is_document)
             return handle_invalid_response(call, node, exchange->status);
-        /* The caller asked for the raw response, so the body need not be in Holdfast's error
-         * format.  For example, the 503 of /health is not.  Report a generic error with the HTTP
-         * status. */
+        /* The caller asked for the raw response, so a body that is not in Holdfast's error format
+         * is acceptable.  For example, /health sends such a body with its 503.  Report a generic
+         * error with the HTTP status. */
         result_error(call->result, HOLDFAST_SERVER_ERROR, "%s answered %d", node, exchange->status);
     }
     if (call->request->is_document && strcmp(r->code, "witness") != 0)
@@ -287,9 +291,10 @@ static bool has_single_node(struct call *call)
 static bool accepts_unready_node(const struct call *call, uint64_t now)
 {
     const struct request *request = call->request;
-    /* A node without a leader may hold a request until its ?timeout= expires.  A request that does
-     * not accept this parameter is answered at once, so trying an unready node costs little.  Do
-     * that as soon as one pass over all nodes has failed. */
+    /* Sending a request to an unready node is normally a last resort, because a node without a
+     * leader may hold the request until its ?timeout= expires.  But a request that has no ?timeout=
+     * parameter is answered at once.  So such a request may go to unready nodes as soon as one pass
+     * over all nodes has failed. */
     return request->any_node || now >= call->last_resort_ms ||
            (!request->takes_timeout && call->rounds > 0);
 }
@@ -583,8 +588,8 @@ static uint64_t refresh_members(struct holdfast *db, struct connection *connecti
     return call.deadline_ms - (now + most_ms);
 }
 
-/* Sets the call's deadline: the request's time to wait, and then `timeout_ms`.  Nodes that report
- * that they are not ready are avoided until the last quarter of the timeout. */
+/* Sets the call's deadline to now + `wait_ms` + `timeout_ms`.  In the last quarter of `timeout_ms`
+ * (from `last_resort_ms` on), the call also tries nodes that report that they are not ready. */
 static void set_deadline(struct call *call, uint32_t timeout_ms)
 {
     uint64_t wait_until_ms = monotonic_ms() + call->request->wait_ms;

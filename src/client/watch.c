@@ -36,9 +36,10 @@ struct watching {
     /* The revision at which the watch resumes: the first one that has not been received completely.
      * 0 means that the watch starts with the next change that the server makes. */
     uint64_t next;
-    /* An id that the cluster has sent along with its revisions, or 0 if it is not known.  A rebuilt
-     * cluster reuses revision numbers, but has a different id.  We send the id when resuming the
-     * watch at `next`, so that a rebuilt cluster refuses the watch. */
+    /* The id of the cluster's sequence of revisions, or 0 if the cluster has not sent it yet.  A
+     * cluster that starts again without its data reuses the revision numbers, but gets a new id.
+     * We send the id when we resume the watch, so that such a cluster refuses the watch instead of
+     * sending unrelated changes. */
     uint64_t timeline;
     /* True once the initial listing of the existing keys has been delivered, or if the application
      * did not ask for that listing. */

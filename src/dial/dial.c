@@ -133,9 +133,8 @@ static void add_attempt(struct dial *dial, const struct socket_address *address)
 }
 
 /* Adds a connection attempt for each address that the DNS lookup has found.  The list is rotated so
- * that the address used last time (the hint) comes last.  That suits both cases: an address that
- * worked last time was already tried before the lookup, and an address that failed is the least
- * promising. */
+ * that the address used last time (the hint) comes last.  If that address worked last time, it has
+ * already been tried, before the lookup.  If it failed last time, it is the least promising. */
 static void add_found(struct dial *dial, const struct query *query)
 {
     unsigned first = 0;

@@ -1,10 +1,11 @@
 /* connection.c - the life of a connection: passes an accepted socket to evhttp, reads the socket,
  * counts the connection's buffered bytes, and closes the connection.
  *
- * We read each socket ourselves, from the event `readable`, and keep the bufferevent's own reading
- * disabled.  There are two reasons.  libevent 2.1 takes only 4 KiB in each loop iteration, with two
- * system calls.  And with TLS, libevent may report the end of the input before the last bytes, so
- * that evhttp would drop a complete request. */
+ * We keep the bufferevent's own reading disabled, and read each socket ourselves when the event
+ * `readable` fires.  There are two reasons.  libevent 2.1 reads slowly: it takes only 4 KiB per
+ * loop iteration, and needs two system calls for that.  And with TLS, libevent may report the end
+ * of the input before it has delivered the last bytes.  evhttp would then drop a request that had
+ * arrived in full. */
 #include "connection.h"
 
 #include "evhttp_internals.h"
@@ -192,9 +193,12 @@ bool connection_has_hung_up(const struct connection *connection)
     return poll(&poll_fd, 1, 0) == 1;
 }
 
-/* Called when input arrives while a request is being handled or answered.  If that input is the end
- * of the stream, a handler may want to know at once.  The connection stays open, because a client
- * that has only shut down its sending side still reads the response. */
+/* Stops reading the socket, because input has arrived while a request is still being handled or
+ * answered.
+ *
+ * The "input" may really be the client hanging up.  In that case, tell the handler, if it has asked
+ * to know (`notices_hang_up`).  Do not close the connection: the client may have shut down only its
+ * sending side, and still be waiting for the response. */
 static void suspend_reading(struct connection *connection)
 {
     const struct http_server *server = connection->server;
@@ -271,9 +275,9 @@ void connection_resume_reading(struct connection *connection)
     bufferevent_disable(connection->bev, EV_READ);
 }
 
-/* The write callback is left NULL on purpose.  evhttp takes a call of its write callback to mean
- * "the response is sent", and ends the current request.  With TLS, libevent defers that call, so
- * the call for one response could arrive during the next request and end that request instead. */
+/* evhttp's write callback is left out on purpose.  When that callback runs, evhttp assumes that the
+ * response has been sent, and ends the current request.  With TLS, libevent runs the callback late.
+ * The next request may have begun by then, and evhttp would end the wrong request. */
 void connection_let_evhttp_read(struct connection *connection, bool allowed)
 {
     const struct evhttp_callbacks *evhttp = &connection->evhttp;
@@ -432,8 +436,8 @@ static void on_closing_written(struct bufferevent *bev, void *arg)
         connection_abort(connection);
         return;
     }
-    /* With TLS, this write callback is deferred, so more output may have been queued in the
-     * meantime. */
+    /* Wait until all output is sent.  With TLS, libevent runs this write callback some time after
+     * the buffer has drained, and more output may have been queued since. */
     if (connection_unsent(connection) > 0)
         return;
     /* Shut down only our sending side, and let the client close first.  If the client is still

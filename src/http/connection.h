@@ -8,11 +8,12 @@
  * config.buffered_max. */
 enum { SMALL_BODY_MAX = 16 * 1024 };
 /* A new connection that uses TLS or the raft port is not trusted at first, and must wait in a queue
- * for each socket read (stranger_queue.h).  For its first STEPS_TO_PROVE reads, the wait does not
- * count as idle time, so a long queue cannot get the connection evicted.
+ * before each socket read (stranger_queue.h).  The server evicts idle connections, so a long queue
+ * could get a cluster member evicted before it has identified itself.  To prevent that, the waits
+ * for the first STEPS_TO_PROVE reads do not count as idle time.
  *
- * A cluster member needs three reads for its TLS handshake and first request, or a few more if the
- * packets arrive one by one. */
+ * A member needs three reads for its TLS handshake and first request, or a few more if the packets
+ * arrive one by one. */
 enum { STEPS_TO_PROVE = 8 };
 
 /* Stops accepting new connections until an open one ends or the server's periodic timer fires.

@@ -87,8 +87,8 @@ enum stage {
 struct need {
     /* The resource that has run out: connections or buffer memory. */
     enum overload limit;
-    /* The client whose connections are to be closed.  Connections of other clients that hold nearly
-     * as much of the limited resource may be closed as well. */
+    /* The client to evict first, and how much of the resource it holds.  If another client holds
+     * nearly as much, that client's connections may be closed too. */
     struct budget_victim victim;
     /* The number of connections to close.  0 means to close connections until the memory in use is
      * back within its budget. */
@@ -105,8 +105,9 @@ static bool would_help(const struct connection *c, const struct need *need)
     bool needs_bytes = need->limit == OVERLOAD_BUFFERS;
     if (c == need->except || c->is_dispatching || (needs_bytes && c->buffered == 0))
         return false;
-    /* Authenticated and anonymous clients have separate pools in the budget.  Closing `c` helps
-     * only if its client is in the same pool as the victim. */
+    /* Authenticated and anonymous clients have separate pools in the budget.  Space must be freed
+     * in the pool of `victim`, the client chosen for eviction.  Closing a connection from the other
+     * pool would not do that. */
     if ((c->client & CLIENT_IDENTITY) != (victim->client & CLIENT_IDENTITY))
         return false;
     struct budget *budget = needs_bytes ? c->server->byte_budget : &c->server->connection_budget;
@@ -180,15 +181,15 @@ static bool evict(struct http_server *server, struct need need, enum stage stage
 }
 
 /* Closes the oldest connections of an IP address that floods the server with unauthenticated
- * connections.  Returns false if there is no flood, or if no authenticated client is connected.
+ * connections.
  *
- * Authenticated clients can leave as little as an eighth of the connection slots to everyone else.
- * One address can easily fill so few slots, and new clients are then stuck in the listen backlog.
- * So the flooding connections are closed at once, without the usual grace period
- * (`evict_after_ms`).
+ * While authenticated clients are connected, they may occupy up to 7/8 of the connection slots.
+ * One address can easily fill the rest, and new clients are then stuck in the listen backlog.  So
+ * the flooding connections are closed at once, without the usual grace period (`evict_after_ms`).
+ * The newer half of them stay open, because they may be about to present a token.
  *
- * The newer half of the address's connections stay open, because they may be about to present a
- * token. */
+ * Does nothing and returns false unless there is a flood and an authenticated client is
+ * connected. */
 static bool evict_flood(struct http_server *server, struct need need)
 {
     const struct connection *c;
@@ -217,10 +218,11 @@ void evict_for_connections(struct http_server *server)
     struct need need = { .limit = OVERLOAD_CONNECTIONS,
                          .victim = budget_victim(&server->connection_budget),
                          .n = server->config.connections_max / EVICT_FRACTION + 1 };
-    /* The larger `excess` is, the more clients besides the victim may lose connections
-     * (would_help).  The real excess is unknown, because we cannot see how many clients wait in the
-     * listen backlog.  So assume the worst.  `need.n` still limits how many connections are
-     * closed. */
+    /* `need.victim` is the client that should lose connections first, and `excess` is how far the
+     * server is over its limit.  We cannot know `excess`, because we cannot see how many clients
+     * wait in the listen backlog.  So use the maximum.  would_help then also accepts clients that
+     * have at least half as many connections as the victim.  `need.n` still limits how many
+     * connections are closed. */
     need.victim.excess = UINT64_MAX;
     if (evict(server, need, IDLE) || evict_flood(server, need) || evict(server, need, STREAMING))
         return;

@@ -245,9 +245,10 @@ enum err address_listen(const char *list, struct listeners *out, char *message)
 
 /* Opens more listening sockets on the addresses of `others`, using SO_REUSEPORT.
  *
- * The sockets in `others` get that option only now, after they were bound.  If a node bound its
- * first sockets with SO_REUSEPORT, a second node started on the same address by mistake would
- * silently share the port.  Without the option, the second node fails with "address in use". */
+ * The sockets in `others` were deliberately bound without SO_REUSEPORT, and get the option only
+ * here.  That way, a second node that is started on the same address by mistake fails with "address
+ * in use".  If nodes set the option before their first bind, the two would silently share the
+ * port. */
 enum err address_listen_shared(const struct listeners *others, struct listeners *out, char *message)
 {
     out->n = 0;

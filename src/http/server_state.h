@@ -76,17 +76,17 @@ struct connection {
      * (stranger_queue.h). */
     bool is_stranger;
     struct stranger stranger;
-    /* How many reads of the socket the queue `server->strangers` has granted to this connection,
-     * counted only up to STEPS_TO_PROVE.  Until the count gets there, waiting in that queue does
-     * not count as idle time. */
+    /* The number of turns to read that this connection has had from the queue `server->strangers`.
+     * Counting stops at STEPS_TO_PROVE.  The waits for those first turns do not count as idle time,
+     * so that a member is not evicted before it can identify itself. */
     unsigned steps;
     /* The time at which this connection last joined the queue `server->strangers`, where
      * connections that are not yet trusted wait for their turn to be read. */
     uint64_t queued_ms;
-    /* While `is_stranger` is set, eviction counts the connection as idle since this time.  It
-     * starts as the time of the accept.  A connection should not be evicted because we made it
-     * wait.  So for its first STEPS_TO_PROVE reads, the time spent in server->strangers is added to
-     * this field. */
+    /* While `is_stranger` is set, eviction counts the connection as idle since this time, initially
+     * the time of the accept.  A connection should not be evicted because we made it wait.  So each
+     * of its first STEPS_TO_PROVE waits in server->strangers moves this time forward by the length
+     * of the wait. */
     uint64_t stranger_since_ms;
 
     enum phase phase;
@@ -94,8 +94,9 @@ struct connection {
     uint64_t since_ms;
     /* The HTTP/1 request that is being handled or answered, or NULL. */
     struct http_request *request;
-    /* The request of a streamed response that does not use chunked encoding.  Once all output is
-     * written, the server calls evhttp_send_reply_end on this request. */
+    /* A streamed response has ended, but its output may not all be written yet.  If the response is
+     * not chunked, this field keeps evhttp's request, so that the server can call
+     * evhttp_send_reply_end once the output is written.  For other responses the field is NULL. */
     struct evhttp_request *request_to_end;
     /* The code that takes over the connection (a streamed response, a tunnel or HTTP/2) sets this
      * callback to learn when the connection ends. */
@@ -111,9 +112,9 @@ struct connection {
     bool output_closed;
     /* In PHASE_CLOSING, true if the client has shut down its sending side.  It may still read. */
     bool input_closed;
-    /* In PHASE_WRITING, each timer tick compares a byte count with this copy from the previous
-     * tick.  A change shows that the client is still reading.  The count is the number of unsent
-     * bytes for plain HTTP, and the total number of bytes written for TLS. */
+    /* In PHASE_WRITING, the number of unsent bytes at the previous timer tick.  With TLS, it is the
+     * total number of bytes written instead.  If the number has changed at the next tick, the
+     * client is still reading. */
     uint64_t write_progress;
 
     struct head head; /* What the request line and the headers of the current request say. */
@@ -121,9 +122,9 @@ struct connection {
     uint64_t body_left;
     /* In PHASE_BODY, tracks how far a chunked body has been validated. */
     struct chunk_scanner chunks;
-    /* The body bytes received so far, for counting the request against the memory limit.  If the
-     * request line and headers are larger than SMALL_BODY_MAX, they count against that limit too,
-     * so this field then starts at their size instead of 0. */
+    /* How many bytes of the request have arrived so far, for the memory limit.  Normally only the
+     * body counts.  The request line and headers count too if together they exceed
+     * SMALL_BODY_MAX. */
     uint64_t body_size;
     /* The time at which `body_size` last crossed a multiple of SMALL_BODY_MAX.  While a body
      * arrives, only such a crossing resets the connection's idle time.  So a client cannot appear
@@ -165,8 +166,9 @@ struct http_server {
     struct evhttp_bound_socket *sockets[ADDRESS_SOCKETS_MAX];
     struct listeners listeners;
     struct accept_callback evhttp_accept;
-    /* connection_new leaves the new socket's bufferevent here, and evhttp fetches it through
-     * on_accepted in server.c. */
+    /* The bufferevent of the socket that is being accepted.  connection_new creates it, and then
+     * hands the socket to evhttp.  evhttp asks on_accepted (server.c) for a bufferevent, and gets
+     * this one. */
     struct bufferevent *accepted;
     /* Accepted sockets that wait for their first byte, which shows whether they use TLS
      * (first_byte.c). */
@@ -204,8 +206,9 @@ struct http_server {
     /* The bytes that all connections hold in large request bodies and large unsent responses. */
     size_t buffered;
     struct budget connection_budget, own_byte_budget, *byte_budget;
-    /* The start of the current pause in accepting connections.  If the pause lasts too long,
-     * evict.c tells busy connections to close, and sets this field to the current time. */
+    /* The time at which the server stopped accepting connections.  If it stays unable to accept for
+     * too long, evict.c tells some busy connections to close.  evict.c then resets this time, so
+     * that it waits as long again before it closes more. */
     uint64_t paused_ms;
     /* The peak of the estimated memory that all connections use.  evict_trim resets it whenever it
      * returns free memory to the operating system. */

@@ -129,10 +129,10 @@ static void check_deadline(struct connection *connection, uint64_t at_ms)
 {
     const struct http_config *config = &connection->server->config;
     uint64_t passed = at_ms > connection->since_ms ? at_ms - connection->since_ms : 0;
-    /* Check for a vanished client only if the client may have been silent for TCP_PROBE_MS.
-     * Normally `passed` is the time since the client last sent something.  In PHASE_WRITING,
-     * PHASE_H2 and PHASE_TUNNEL, the server's own activity can reset `passed` too, so those phases
-     * are always checked. */
+    /* has_vanished costs a system call, so skip it for a client that has sent something in the last
+     * TCP_PROBE_MS.  In most phases, `passed` is the time since the client last sent something.
+     * But in PHASE_WRITING, PHASE_H2 and PHASE_TUNNEL, the server's own activity also resets
+     * `passed`, so a small value proves nothing there. */
     bool may_be_silent = connection->phase == PHASE_WRITING || connection->phase == PHASE_H2 ||
                          connection->phase == PHASE_TUNNEL || passed >= TCP_PROBE_MS;
     /* If the client has vanished, shut the socket down.  It then looks as if the client had closed

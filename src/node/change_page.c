@@ -1,7 +1,8 @@
-/* change_page.c - counts the references to a shared page of changes, and stores its encodings.
+/* change_page.c - a reference-counted page of key changes that many watches share.  The page also
+ * caches those changes in the formats in which they are sent, such as protobuf.
  *
- * The changes never change, and a slot for an encoding is filled only once, atomically.  So the
- * HTTP threads can share a page without a lock. */
+ * The HTTP threads share a page without a lock.  That is safe because the list of changes is
+ * read-only, and each slot of the cache is written only once, atomically. */
 #include <holdfast/change_page.h>
 
 #include <stdatomic.h>
@@ -80,7 +81,8 @@ struct blob *change_page_encode(struct change_page *page, const struct change_fo
         return bytes;
     struct encoding *encoding = memory_new(sizeof *encoding), *empty = NULL;
     *encoding = (struct encoding){ *format, blob_ref(bytes) };
-    /* If another thread has filled the slot meanwhile, a later call can store this format. */
+    /* Another thread may have filled the slot meanwhile.  In that case, return `bytes` without
+     * caching them.  A later call can cache this format in another slot. */
     if (!atomic_compare_exchange_strong(&page->encodings[slot], &empty, encoding))
         free_encoding(encoding);
     return bytes;

@@ -7,9 +7,10 @@
  * If a frame is damaged, the rest of the body is dropped.  That is safe because Raft tolerates lost
  * messages.
  *
- * A frame of an unknown type does not count as damaged if the sender runs a newer release.  Only
- * that frame is then skipped.  Such a frame can arrive if this node ran the newer release too when
- * the sender queued the frame, and has been downgraded since. */
+ * A sender with a newer release may send a frame of a type that this node does not know.  For
+ * example, both nodes run the newer release, the sender queues the frame, and this node is
+ * downgraded before the frame arrives.  Such a frame is skipped, and the rest of the body is still
+ * handled. */
 
 #include "inbox.h"
 
@@ -292,9 +293,9 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     struct node *node = arg;
     struct peer *peer = peers_find(node, id);
     reads_peer_lost(node, id);
-    /* Each peer has a control connection and a bulk connection.  The bulk connection also gets here
-     * when its queue merely overflows.  So the health probes are told that the peer is lost only if
-     * the control connection has failed. */
+    /* Tell the health probes that the peer is lost only if the control connection has failed.  A
+     * call for the bulk connection (LANE_BULK) does not show that the peer is lost, because that
+     * connection's send queue may merely have overflowed. */
     if (lane == LANE_CONTROL)
         probes_peer_lost(node, id);
     if (lane != LANE_BULK || peer == NULL)

@@ -24,9 +24,9 @@
 
 /* ---- modes that follow from the state machine or from several flags */
 
-/* Returns true if the node has not caught up since its process started.  A crash loses the applied
- * changes that were not flushed, so the state may be older than what clients have already read from
- * this node.
+/* Returns true from the start of the process until the node has caught up with the leader.  During
+ * that time, the state may be older than what clients have already read from this node, because a
+ * crash loses the changes that were not flushed.
  *
  * After starting, the node asks the leader for a read index, and stores the answer in
  * `catch_up_index`, which is UINT64_MAX until then.  The node has caught up once it has applied

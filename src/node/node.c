@@ -303,15 +303,18 @@ static enum err client_refusal(const struct node *node, const struct op *op)
 static void authorize(struct node *node, struct op *op, bool catching_up)
 {
     enum access access = access_submit(node, op);
-    /* After a restart, the node's state may be older than what the client has already seen, so a
-     * watch must wait until the node has caught up.  ACCESS_RECHECK provides exactly that wait,
-     * although no permission is in doubt here.  The wait has its own short timeout, so the client
-     * is not kept waiting for the watch's long one. */
+    /* After a restart, the node's state may be older than what the client has already seen.  So a
+     * watch must wait until the node has caught up.  ACCESS_RECHECK means "catch up with the
+     * leader, then check the permissions again", and we use it here just for the catching up.  That
+     * wait has a short timeout of its own, so a node that cannot catch up does not hold the client
+     * until the watch times out. */
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK;
-    /* A write must not begin to wait if it is forbidden, or if an earlier copy of the write was
-     * applied.  Only the latest state shows that. */
+    /* A write with ?wait= could wait for a long time, only to find that it is forbidden, or that it
+     * is a retry of a write that was already applied.  Such a write should be answered at once.
+     * This node's state may be too old to show either case, so let the node catch up first
+     * (ACCESS_LATER). */
     if (access == ACCESS_GRANTED && op_waits(op))
         access = ACCESS_LATER;
     if (access == ACCESS_GRANTED)
@@ -667,8 +670,8 @@ static const struct node_task TASKS[] = {
     /* `tick` fails the requests that have timed out.  It runs after entries are applied, because
      * applying may still complete those requests. */
     { .run = tick, .deadline = tick_deadline, .runs_on_witness = true },
-    /* Writes that wait for a condition learn of changes through watches, so this task follows the
-     * two tasks that complete watches. */
+    /* Writes that wait for a condition learn of changes through watches.  Both watches_run and
+     * `tick` can complete a watch, so this task runs after them. */
     { .start = waiters_start,
       .run = waiters_run,
       .deadline = waiters_deadline,
@@ -690,8 +693,9 @@ static const struct node_task TASKS[] = {
       .deadline = every_second,
       .budget_divisor = 8 },
 
-    /* The tasks in this group shorten the log and remember the terms of the dropped entries,
-     * transfer snapshots, and check or repair the state's file. */
+    /* These tasks maintain the log and the state's file.  In order, they record where each term
+     * began, compact the log, fetch and send snapshots, defragment the files, check the state for
+     * damage, and repair it. */
     { .start = term_history_start },
     { .run = compact_run },
     { .start = fetch_start, .run = fetch, .deadline = fetch_deadline, .fini = fetch_fini },
@@ -699,8 +703,9 @@ static const struct node_task TASKS[] = {
     { .start = defrag_start, .run = defrag_run, .deadline = every_second, .fini = defrag_fini },
     { .start = scrub_start, .run = scrub_run, .deadline = scrub_deadline },
     /* repair_start must run after apply_start, because both set node->auth_enabled.  apply_start
-     * takes the value from the state, but a damaged state has been replaced by an empty one.
-     * repair_start then corrects the value from the copy in the log store. */
+     * reads the setting from the state.  If the state was damaged and has been replaced by an empty
+     * one, that value may be wrong.  repair_start then overwrites it with the copy from the log
+     * store. */
     { .start = repair_start, .run = repair_run, .deadline = repair_deadline },
 
     /* Find the leader, carry out requested changes of the members, and promote learners. */
@@ -735,9 +740,12 @@ static const struct node_task TASKS[] = {
      * writes_run, because the leader must first propose its last writes. */
     { .run = stop, .deadline = stop_deadline, .runs_on_witness = true },
 
-    /* apply_flush and log_writer_flush come after the tasks above, because any of those tasks may
-     * ask for a flush of the state.  log_writer_flush must also follow writes_run, so that dropping
-     * old log entries can share an LMDB transaction with writing the new entries. */
+    /* apply_flush comes after the tasks above, because any of them may ask for a flush of the
+     * state.
+     *
+     * log_writer_flush starts a log write just to delete old entries.  It must follow writes_run:
+     * if writes_run appends new entries, their LMDB transaction does the deletion too, which saves
+     * that extra write. */
     { .run = apply_flush, .deadline = apply_deadline, .runs_on_witness = true },
     { .run = log_writer_flush, .fini = log_writer_stop },
 

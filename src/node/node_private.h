@@ -70,9 +70,9 @@ struct node {
     /* The processor time that the running task may still spend in this iteration, in units of about
      * 50 ns.  node_run sets it before each task that has a budget. */
     uint64_t work;
-    /* The processor time that reads have spent on looking up past revisions in this iteration, in
-     * the units of `work`.  Only reads that are served on arrival count here.  They run outside any
-     * task's budget, so queries.c uses this sum to limit them. */
+    /* The processor time spent in this iteration on looking up past revisions, in the units of
+     * `work`.  It counts only reads that are answered at once, without being queued.  No task's
+     * budget covers those reads, so queries.c limits this sum instead. */
     uint64_t past_lookups_work;
     /* The sum of the processor time estimates of all event loop iterations so far, in the units of
      * `work`.  tests/node/work compares this sum with the real processor time. */
@@ -103,9 +103,9 @@ struct node {
     /* When the leader's last heartbeat or append arrived, or 0 if none has. */
     uint64_t leader_contact_ms;
     uint64_t leader_lost_ms; /* The time at which `leader` last became 0, or 0 if it never did. */
-    /* The commit index that this node got for its first read index request since the process
-     * started, or UINT64_MAX before that answer.  The node counts as catching up until it has
-     * applied this index. */
+    /* After starting, the node asks the leader for a read index, and stores the answer here.  The
+     * node counts as catching up until it has applied this index.  The value is UINT64_MAX until
+     * the answer arrives. */
     raft_index catch_up_index;
     /* This node has applied every write that the cluster committed before this time.  0 if no such
      * time is known.  Set by reads.c. */
@@ -137,9 +137,9 @@ struct node {
     /* A snapshot or a defragmentation waits until the state's file contains the entries up to this
      * index.  Set by node_demand_flush. */
     raft_index demanded_index;
-    /* The highest revision passed to node_demand_flush.  The node must promptly delete from the
-     * state's file the old versions of keys that a compaction at this revision has made
-     * obsolete. */
+    /* A compaction normally leaves the obsolete versions of keys in the state's file for a while.
+     * For compactions up to this revision, the node must delete those versions promptly, because a
+     * backup, a defragmentation or a read is waiting for that.  Set by node_demand_flush. */
     uint64_t demanded_sweep;
 
     /* ---- this node's health */
@@ -177,8 +177,8 @@ struct node {
     struct op_list changes; /* Requests to change the members or the leader (OP_CHANGE). */
     uint32_t n_changes;
 
-    /* When this node appended the first entry of the last term in which it was the leader, and the
-     * index of that entry. */
+    /* The time and the index of the first entry that this node appended in its most recent term as
+     * leader. */
     uint64_t led_since_ms;
     raft_index led_index;
 

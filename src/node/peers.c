@@ -105,11 +105,12 @@ void peers_expire(struct node *node, uint64_t now_ms)
             remove_peer(node, &node->peers[i]);
 }
 
-/* Returns true if `frame` must be dropped because this node is *fenced*: a newer cluster has
- * replaced the node's own cluster.  A fenced node must not count towards any majority.  In
- * particular, a fenced leader must fall silent, or its followers would conclude that their cluster
- * still works.  Only status reports are allowed, because they can show that the fence was a
- * mistake. */
+/* Returns true if `frame`, whether incoming or outgoing, must be dropped because this node is
+ * *fenced*.  A node fences itself when a newer cluster has replaced its own, so that the old
+ * cluster stops serving.  The node must then not count towards any majority.  A fenced leader must
+ * also send no heartbeats, or its followers would conclude that the old cluster still works.
+ *
+ * Status reports still pass, because they can show that the fence was a mistake. */
 bool peers_is_frame_fenced(const struct node *node, const struct frame *frame)
 {
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
@@ -138,9 +139,9 @@ void peers_greet(struct node *node, raft_id to)
 
 /* Sends each peer an empty message, so that the peer checks this node's identity.
  *
- * A node whose data directory comes from `holdfast recover` greets only the members of its new
- * cluster.  The recovery may have been run on a copy of a member's directory.  The old cluster is
- * then still running with the original, and should be left alone. */
+ * After `holdfast recover`, this node belongs to a new cluster, and greets only that cluster's
+ * members.  The old cluster may still be running normally, because the recovery may have been run
+ * on a copy of a data directory.  The old members would refuse the message and log errors. */
 void peers_greet_all(struct node *node)
 {
     for (uint32_t i = 0; i < node->n_peers; i++)

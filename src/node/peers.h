@@ -85,8 +85,9 @@ struct peer {
         uint64_t digest;
         bool notified; /* True if the peer was sent the result of the comparison. */
         bool logged;   /* True once this node has logged that the peer's data differs. */
-        /* True if the leader has said that this node's data differs, and this peer confirms that by
-         * having the same digest as the leader. */
+        /* If the leader says that this node's data differs, this node asks the peers for their
+         * digests, in case the leader is wrong.  True if this peer agrees with the digest that the
+         * leader sent. */
         bool confirms;
     } digest;
 
@@ -100,9 +101,10 @@ struct peer {
         uint64_t proof;
     } receipt;
 
-    /* The peer's last status report, which arrived at `report_ms`.  In `report.pause_ms`, the peer
-     * asks for longer timeouts because it may stall on its disk.  A lost connection is not a disk
-     * stall, so this node then resets `report.pause_ms` to 0. */
+    /* The peer's last status report, which arrived at `report_ms`.  `report.pause_ms` is extra time
+     * that the peer asks us to add to our timeouts, in case its disk stalls.  We reset
+     * `report.pause_ms` to 0 when the connection to the peer is lost, because a disk stall does not
+     * explain a lost connection. */
     struct member_report report;
     uint64_t report_ms;
     uint64_t report_valid_until_ms;
@@ -136,8 +138,10 @@ struct peer {
         /* True if the peer has failed to store the entries up to `round_index` within the
          * timeout. */
         bool is_late;
-        /* True if the peer met the previous deadline for storing entries, and has not missed the
-         * current one so far. */
+        /* True if the peer stores new entries in time.  The leader checks this in rounds: the peer
+         * must reach `round_index` within the timeout, and then gets a new `round_index`.  The flag
+         * is set when the peer finishes a round in time, and cleared as soon as a round is
+         * overdue. */
         bool keeps_up;
         enum health verdict; /* The peer's health at the last check. */
         uint64_t verdict_ms; /* When `verdict` last changed. */

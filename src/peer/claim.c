@@ -71,10 +71,10 @@ void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own)
 {
-    /* Two processes that run on copies of one data directory sign their claims with the same key
-     * (claim.h).  So a valid signature does not prove that the other process exists: a faulty peer
-     * could get this process to sign a claim against itself, and send that claim back.  Reject a
-     * claim whose signer is this process. */
+    /* A valid signature does not show who signed, because this process and its copy have the same
+     * key (claim.h).  A faulty peer could get this process to sign a claim that names this process
+     * as the rival, and then send the claim back.  This process would believe in a copy that does
+     * not exist.  So reject a claim that this process has signed itself. */
     bool is_reflected = claim->process == own;
     return claim->rival == own && !is_reflected && claim->signature == signature_of(claim, key);
 }

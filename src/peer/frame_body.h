@@ -29,11 +29,11 @@
 /* This header holds a random number that the sending process chose at startup.  If two processes
  * run as the same member, the number tells them apart. */
 #define PROCESS_HEADER "Holdfast-Process"
-/* Two processes may run on copies of one data directory.  To decide which of them must stop, they
- * exchange signed statements about themselves, called claims (claim.h).
+/* Two processes, A and B, may run on copies of one data directory.  To decide which of them must
+ * stop, they exchange signed statements about themselves, called claims (claim.h).
  *
- * CLAIM_HEADER holds the sender's own claim.  In RIVAL_HEADER, the sender passes on the claim of a
- * third process, which runs on a copy of the receiver's data directory. */
+ * CLAIM_HEADER holds the sender's own claim.  Another node uses RIVAL_HEADER to pass A's claim on
+ * to B. */
 #define CLAIM_HEADER "Holdfast-Claim"
 #define RIVAL_HEADER "Holdfast-Rival"
 
@@ -48,17 +48,18 @@ enum answer {
     ANSWER_PROGRESS,
     /* Asks the sender to replace the connection, because the receiver's TLS certificates or keys
      * have changed.  This answer is used only on a connection that the receiver opened (see
-     * ANSWER_CALL).  Even there, only the sender can switch connections without losing messages. */
+     * ANSWER_CALL).  The receiver does not just close that connection, because messages on their
+     * way could be lost. */
     ANSWER_RENEW,
-    /* The node that receives messages on this connection cannot connect to their sender.  So it
-     * asks the sender to open a second connection, for messages in the opposite direction.
+    /* Node A sends messages to node B on this connection, but B cannot connect to A to send its
+     * own.  With this answer, B asks A to open a second connection, on which B will send.
      *
      * The answer's first byte is ANSWER_CALL plus an enum lane, which selects the control or the
-     * bulk connection.  A random 8-byte number follows, which the sender must present on the new
+     * bulk connection.  A random 8-byte number follows, which A must present on the new
      * connection. */
     ANSWER_CALL,
-    /* Confirms that a block of padding has arrived.  The sender uses padding to test whether large
-     * messages get through (path_check.h). */
+    /* Tells the sender that its block of filler bytes ("padding") has arrived.  The sender uses
+     * such blocks to test whether large messages get through (path_check.h). */
     ANSWER_PADDING = ANSWER_CALL + LANES,
     /* Tells the sender that a second process uses the sender's member id.  This byte is followed by
      * the second process's claim, a signed statement that identifies that process (claim.h).  The

@@ -19,10 +19,11 @@ enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };
 /* Writes to `out` the header lines of the request that opens a connection to a peer.  `extra` holds
  * additional lines, or is "".
  *
- * `rival` is for the case that two processes run on copies of the peer's data directory.  Suppose
- * that this node has accepted process A, but the request reaches process B.  If B cannot connect to
- * this node, the request is B's only way to learn of A.  So the request carries `rival`, A's signed
- * statement that it is running (claim.h).  An empty `rival` is not sent. */
+ * `rival` is sent too, unless it is empty.  It matters if two processes, A and B, run on copies of
+ * the peer's data directory, so that one of them must stop.  Suppose that this node has accepted A,
+ * but the request reaches B.  `rival` is then A's signed statement that it is running (claim.h),
+ * and tells B about A.  B would also get that statement by connecting to this node, but B may be
+ * unable to connect. */
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
                             const struct claim *rival, char out[GREETING_HEADERS_MAX]);
 

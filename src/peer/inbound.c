@@ -59,9 +59,9 @@ struct stream {
     /* If the peer opened the connection, this tunnel owns `bev`.  If this node opened the
      * connection at the peer's request, the field is NULL. */
     struct http_tunnel *tunnel;
-    /* Used only if this node opened the connection.  check_tls keeps the last value of
-     * endpoint_tls_generation here, to notice when this node's certificates or keys change.  It
-     * then asks the peer to replace the connection. */
+    /* The value of endpoint_tls_generation when check_tls last looked.  A different value means
+     * that this node's certificates or keys have changed, and check_tls then asks the peer to
+     * replace the connection.  Used only if this node opened the connection. */
     unsigned tls_generation;
     struct sender sender;
     bool pinged; /* True if a ping has arrived and has not been answered yet. */
@@ -545,9 +545,11 @@ static struct claim claim_in(const struct http_request *request, const char *hea
 }
 
 /* Checks the sender's certificate, and that no other process with the sender's id is connected.
- * These checks must come before the node sees the request, because the node trusts the address that
- * the sender advertises.  Describes the sending process in `applicant`.  If a check fails, replies
- * with an error and returns false. */
+ * Describes the sending process in `applicant`.  If a check fails, replies with an error and
+ * returns false.
+ *
+ * Call this before body_deliver.  That function passes on the Raft address that the sender
+ * advertises, and this node may then store the address as the peer's without further checks. */
 static bool check_sender(struct endpoint *endpoint, const struct peer_table *peers,
                          struct http_request *request, const struct sender *sender,
                          struct applicant *applicant)

@@ -34,11 +34,13 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
                                        const struct applicant *applicant, uint64_t now_ms,
                                        uint32_t timeout_ms)
 {
-    /* The process `applicant` is connecting with a member id that the process `incumbent` may still
-     * be using.  This function only guards against two processes that run on copies of one data
-     * directory.  Copies have the same directory id (`incarnation`).  If the ids differ, let the
-     * applicant pass: the node will check the id against the cluster's configuration, and can give
-     * a more helpful reason for refusing it. */
+    /* The new process (`applicant`) has the same member id as the process that this node already
+     * talks to (`incumbent`).  The danger is that both are running, on copies of one data
+     * directory.  Admit the applicant at once in three cases:
+     *   - There is no second process to conflict with.
+     *   - The two data directories have different ids (`incarnation`), so they are not copies.
+     *     The node checks that id later, and can give a better reason for a refusal.
+     *   - The incumbent has disconnected or has stopped answering. */
     if (!incumbent_excludes(incumbent, applicant->process) ||
         applicant->incarnation != incumbent->incarnation || is_gone(incumbent, now_ms, timeout_ms))
         return APPLICANT_ADMITTED;

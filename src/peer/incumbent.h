@@ -11,11 +11,13 @@
  *
  *   if the incumbent                           then the newcomer
  *   is disconnected, or silent for a timeout   replaces the incumbent
- *   has not answered the challenge yet         waits
- *   has not answered it within a timeout       replaces the incumbent
+ *   still has time to answer the challenge     waits
+ *   has failed to answer in time               replaces the incumbent
  *   has answered                               is refused, and is sent the incumbent's claim
  *
- * A refused newcomer either stops, or sends back a claim of its own that makes the incumbent stop.
+ * A refused newcomer uses that claim to decide which of the two processes must stop
+ * (claim_outranks).  If the newcomer loses, it stops.  If it wins, it sends back its own claim,
+ * which stops the incumbent.
  *
  * This module only makes the decisions.  inbound.c and outbound_link.c own the connections. */
 #ifndef PEER_INCUMBENT_H
@@ -61,9 +63,9 @@ struct applicant {
      * number and are always admitted. */
     uint64_t process;
     raft_incarnation incarnation;
-    /* Usually empty.  Two processes may run on copies of one data directory, and then one of them
-     * must stop.  If the connecting process knows of such a rival, it sends this signed statement,
-     * which lets the rival decide whether to stop (claim.h). */
+    /* Usually empty.  The connecting process sends a claim if it has learned that a second process
+     * runs on a copy of its data directory.  This node passes the claim on to that second process,
+     * which uses it to decide whether it must stop (claim.h). */
     struct claim claim;
 };
 

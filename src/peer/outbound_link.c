@@ -7,15 +7,16 @@
  * the peer has accepted.  So if a greeting fails, the queued frames have certainly not been sent.
  *
  * A size of 0 is a ping, which the peer answers.  If several pings in a row get no answer, the
- * connection is closed.  On a slow network, pings can be stuck behind a large body.  So while the
- * peer receives a large body, it sends answers without waiting for the pings.
+ * connection is closed.  On a slow network, pings can be stuck behind a large body, which would
+ * make a live peer look dead.  So the peer also sends unrequested answers at regular intervals, as
+ * long as data keeps arriving.
  *
  * When certificates or keys have changed, the connection is replaced without losing frames.  This
  * node stops sending, waits until the peer has read everything and closed its end, and connects
  * again.
  *
- * If this node cannot connect, the peer may open the connection instead.  This node replaces that
- * connection too, with the same steps, as soon as it can connect to the peer itself. */
+ * If this node cannot connect, the peer may open the connection instead.  As soon as this node can
+ * connect again, it switches to a connection of its own, also without losing frames. */
 #include "outbound_link.h"
 
 #include "claim.h"
@@ -210,12 +211,12 @@ static struct http_client_request request_on(const struct link *link)
                                          .response_timeout_ms = config->response_timeout_ms };
 }
 
-/* Call when `link` is stuck.  Records a stall if the network seems to drop large packets: the stuck
- * link is the bulk connection, which carries log entries, while the peer still answers the small
- * messages on the control connection.
+/* Call when `link` is stuck.  Records a stall if the likely cause is a network that drops large
+ * packets.  The sign of such a network is that the bulk connection, which carries log entries, is
+ * stuck while the peer still answers small messages.
  *
- * `one_way` means that this node cannot connect to the peer at all.  A link that is stuck while
- * connecting then says nothing about packet sizes, and is ignored. */
+ * There is one exception.  If this node cannot connect to the peer at all (`one_way`), a link gets
+ * stuck while connecting whatever the packet size, so no stall is recorded for that. */
 static void note_stall(struct link *link)
 {
     bool is_open = link->state != LINK_CONNECTING;
@@ -406,9 +407,9 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
     struct link *link = arg;
     (void)bev, (void)what;
     if (link->state == LINK_RENEWING && link->one_way) {
-        /* This close was expected, because the link is replacing its connection.  `one_way` means
-         * that this node could not connect to the peer earlier.  Another attempt might fail too,
-         * and that would drop the queued messages.  So ask the peer to open the new connection. */
+        /* The old connection has closed as planned, and the link needs a new one.  This node has
+         * failed to connect to the peer before (`one_way`), and another failure would drop the
+         * queued messages.  So ask the peer to connect to this node instead. */
         disconnect(link);
         enter(link, LINK_CONNECTING, link->endpoint->config.response_timeout_ms);
         ask_for_call(link);
@@ -416,10 +417,10 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         disconnect(link);
         endpoint_wake(link->endpoint);
     } else {
-        /* One unanswered ping may still be in flight, but two mean that the connection was stuck
-         * before it closed.  Usually this node's own timeout notices that and records the stall.
-         * But if the peer opened the connection, the peer's timeout can close it first, so record
-         * the stall here too. */
+        /* The connection has closed.  One unanswered ping is normal, but two mean that the
+         * connection was already stuck.  This node's timeout usually catches a stuck connection and
+         * calls note_stall.  But on a connection that the peer opened, the peer may time out first
+         * and close it.  So call note_stall here too. */
         if (link->pings > 1)
             note_stall(link);
         link->key = 0;
@@ -476,10 +477,13 @@ static void on_refused(struct link *link, const struct blob *body)
     events->on_refused(events->arg, link->to->id, why);
 }
 
-/* Returns true if this node may talk to the process that answered at the peer's address.  Returns
- * false if an earlier process with the same member id is still connected (incumbent.h).  This node
- * must then keep sending to the earlier process, but the address no longer leads there.  So the
- * function asks the earlier process to open a connection for this link. */
+/* Returns true if this node may talk to `applicant`, the process that has answered at the peer's
+ * address.
+ *
+ * The applicant may be a second process with the peer's member id, while the first one is still
+ * connected (incumbent.h).  This node must then keep talking to the first process.  It cannot
+ * connect to the first process, because the address now leads to the applicant.  So the function
+ * asks the first process to connect to this node instead, and returns false. */
 static bool admits(struct link *link, const struct applicant *applicant)
 {
     if (incumbent_judge(&link->to->incumbent, applicant, clock_monotonic_ms(),
@@ -559,7 +563,8 @@ static void on_no_response(struct link *link, const struct http_client_response 
     update_hint(link, response, false);
     if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE) {
         /* The peer was reached, but the TLS handshake or the response did not complete.  The
-         * network may be dropping large packets, such as those that carry certificates. */
+         * network may be dropping large packets, such as those that carry certificates.  note_stall
+         * decides whether to count this failure as a sign of that. */
         note_stall(link);
     }
     ask_for_call(link);
@@ -666,14 +671,16 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     request.headers = headers;
     request.body = slice_of(envelope, sizeof envelope);
     request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
-    /* Some networks drop large packets.  If that stalls the link's own connection (the one that
-     * on_response handles), the link reconnects with small TCP segments.  Other connections always
-     * use small segments.  In particular, a connection that we open for the peer to send on must
-     * use them, because the peer cannot reopen it with a different segment size. */
+    /* Some networks drop large packets.  Full-size TCP segments are therefore safe only on a
+     * connection that the sender can reopen with small segments if it stalls.  That holds for the
+     * connection on which this link sends (`done` is on_response).  It does not hold for a
+     * connection that we open for the peer to send on.  Such connections, and probes, always use
+     * small segments. */
     request.full_segments = done == on_response && link->full_segments;
-    /* On a network that drops large packets, this attempt hangs until its timeout, and only then
-     * does this node switch to small segments.  The peer's connection to this node may lose another
-     * timeout in the same way.  So halve the timeout if the peer is known to be alive. */
+    /* If the network drops large packets, an attempt with full-size segments hangs, and this node
+     * switches to small segments only after the timeout.  The peer's connection to this node may
+     * then hang too, so recovery can take two timeouts.  Shorten that delay by halving the timeout,
+     * provided that the peer is known to be alive. */
     if (request.full_segments && peer_answers(link->to))
         request.response_timeout_ms /= 2;
     return http_client_start(endpoint->base, &request, done, arg);
@@ -760,10 +767,11 @@ static void on_probed(void *arg, const struct http_client_response *response)
  * order of the checks:
  *
  *   - This node's certificates or keys have changed.
- *   - This node could not reach the peer, so the peer opened the connection (`tunnel`).  Now either
- *     the peer has asked for a new connection (`outdated`), or this node can reach the peer again
- *     (`one_way` is false).
- *   - The connection should switch between small and full-size TCP segments.
+ *   - The connection is a `tunnel`, which the peer opened because this node could not reach it.
+ *     A tunnel is replaced if the peer asks for that (`outdated`), or if this node can reach the
+ *     peer again (`one_way` is false).
+ *   - The connection has the wrong TCP segment size.  Small segments work around a network that
+ *     drops large packets (path_check.h), and that problem can come and go.
  *   - The connection does not use the first (preferred) of this node's cluster keys.  The peer
  *     may have been given that key by now, so it is time to try it again. */
 static bool must_renew(struct link *link)
@@ -796,9 +804,10 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
-        /* `tunnel` is set if the peer had to open this connection for us.  Keep testing whether
-         * this node can connect to the peer by itself.  With several TLS cluster keys, the peer may
-         * accept only some, so each test tries the next key (`ticks` modulo the number of keys). */
+        /* If `tunnel` is set, this node could not connect to the peer, and the peer opened the
+         * connection instead.  Keep testing whether this node can connect by now.  The peer may
+         * accept only some of this node's TLS cluster keys, so `ticks` selects the next key for
+         * each test. */
         if (link->tunnel != NULL && link->probe == NULL) {
             link->probe = post_envelope(link, link->ticks, "", on_probed, link);
             link->ticks++;
@@ -822,10 +831,10 @@ void link_flush(struct link *link)
 {
     if (!link->endpoint->started)
         return;
-    /* If `contests_this_process` is set, the peer is connected to a second process with this node's
-     * id.  One of the two processes must stop, and they decide which by exchanging signed
-     * statements through the peer (claim.h).  This process sends its statement with each connection
-     * request, so keep reconnecting even with no frames to send. */
+    /* `contests_this_process` means that the peer is connected to another process with this node's
+     * id.  One of the two processes must stop.  To decide which, each sends a signed statement that
+     * the peer relays to the other (claim.h).  Our statement travels in the request that opens a
+     * connection, so keep reconnecting even with no frames to send. */
     bool must_greet = link->lane == LANE_CONTROL && link->to->contests_this_process;
     if (link->state == LINK_CLOSED && (link->queue.n > 0 || is_on_trial(link) || must_greet)) {
         connect_link(link);

@@ -71,12 +71,12 @@ struct link {
     /* Which cluster key the TLS handshake uses: 0 or 1.  A cluster key is a TLS secret that all
      * nodes share.  A node has two such keys while the operator is replacing one with the other. */
     unsigned key;
-    /* Counts ping intervals while the connection is open.  It has two uses, both for a node with
+    /* Counts ping intervals since the connection opened.  The count matters only if this node has
      * several cluster keys:
-     *   - If the connection does not use key 0, the preferred one, the link reconnects after
-     *     KEY_TICKS intervals to try key 0 again.
-     *   - If the peer opened the connection, this node keeps testing whether it can connect to the
-     *     peer itself.  The count picks the key for each test, so that all keys get a turn. */
+     *   - On a connection that this node opened with a key other than 0, the link reconnects after
+     *     KEY_TICKS intervals, to try the preferred key 0 again.
+     *   - On a connection that the peer had to open, this node regularly tests whether it can now
+     *     open one itself.  Each test uses the key `ticks` modulo the number of keys. */
     uint32_t ticks;
     /* True if the connection uses full-size TCP segments.  False if it uses small segments, which
      * get through networks that drop large packets (path_check.h). */
@@ -167,9 +167,10 @@ bool link_next_key(const struct link *link, const struct http_client_response *r
  * Returns the link's ticket, and generates one if necessary.  Returns 0 while the link has a
  * connection. */
 uint64_t link_ticket(struct link *link);
-/* Accepts a connection that the peer has opened for this link, and sends on it from now on.  The
- * caller must have checked that `request` carries the number from link_ticket.  `process` is the
- * random id of the peer's process. */
+/* If this node cannot connect to the peer, it asks the peer to call back.  This function accepts
+ * the peer's call, `request`, and makes its connection the one on which `link` sends.  The caller
+ * must have checked that `request` carries the ticket from link_ticket.  `process` is the random id
+ * of the peer's process. */
 void link_adopt(struct link *link, struct http_request *request, uint64_t process);
 
 #endif

@@ -17,20 +17,20 @@ struct own_claim {
      * had time to report whether another process is running with the same member id
      * (start_hold.h). */
     bool may_send;
-    /* The `process` number of a rival that must stop, or 0 if there is none.  A rival is another
-     * process that runs on a copy of this data directory.  Only the latest rival is remembered.  On
-     * each new connection to a peer, this process sends a signed statement (claim.h) for the peer
-     * to relay to the rival, which then stops. */
+    /* Another process may run on a copy of this data directory.  If that rival must stop, this is
+     * its `process` number, and otherwise 0.  Only the latest rival is remembered.
+     *
+     * To stop the rival, this process sends a signed statement (claim.h) on each new connection to
+     * a peer.  The peer relays the statement to the rival. */
     uint64_t rival;
 };
 
-/* Draws the random number that identifies this process.  The caller must already hold the lock on
- * the data directory.
+/* Draws the random number that identifies this process.
  *
- * This process may stop if it gets a message that names its number and is signed with the
- * directory's key.  It takes such a message as proof that another process runs on a copy of the
- * directory (claim.h).  Without the lock, the signer could instead be an earlier process that was
- * still running on this very directory. */
+ * The caller must already hold the lock on the data directory, so that no earlier process on this
+ * directory can learn the number.  A message that names the number and is signed with the
+ * directory's key then proves that its signer runs on a copy of the directory.  This process may
+ * stop because of such a message (claim.h). */
 void own_claim_init(struct own_claim *own);
 
 /* When two processes run on copies of one data directory, they exchange signed statements, called

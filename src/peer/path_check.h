@@ -12,11 +12,10 @@
  *            separate connection now tries full-size segments.  If they arrive, the path is OK.
  *   NARROW   The full-size segments were lost.  The path is OK once a later test succeeds.
  *
- * One confirmed block of padding normally ends BLOCKED.  But a firewall may let one block through
- * and still drop the log entries that follow.  So after each stall, this node sends a block with
- * every ping until PINGS_MAX blocks are confirmed.  If the connection stalls again before then, one
- * block is no longer enough: the path stays BLOCKED until PINGS_MAX blocks get through without a
- * stall. */
+ * After a stall, this node sends a block of padding with every ping until the peer has confirmed
+ * PINGS_MAX blocks.  Normally the first confirmed block already ends BLOCKED.  But a firewall may
+ * let one block through and drop what follows.  So if the connection stalls again during the
+ * series, a new series begins, and only its last block ends BLOCKED. */
 #ifndef PEER_PATH_CHECK_H
 #define PEER_PATH_CHECK_H
 
@@ -37,17 +36,17 @@ struct path {
      * the peer confirms.  This is the number of confirmations still needed to pass the test, or 0
      * if no test is running. */
     uint32_t paddings_due;
-    /* True if the connection stalled again while `paddings_due` was above 0, even though it was
-     * already using small TCP segments.  Normally one confirmed block of filler ends PATH_BLOCKED.
-     * While this flag is set, the peer must confirm all the blocks. */
+    /* True if the test has failed: the connection stalled again during the test, although it
+     * already used small TCP segments.  The path then stays PATH_BLOCKED until `paddings_due`
+     * reaches 0.  Without this flag, the first confirmed block ends PATH_BLOCKED. */
     bool failed_trial;
     /* The HTTP request that is testing whether full-size TCP segments reach the peer, or NULL. */
     struct http_client *check;
 };
 
 /* Records that the bulk connection, which carries log entries to the peer, has stalled.  Sets the
- * state to PATH_BLOCKED.  `had_small_segments` is true if the connection was open, and stalled
- * although it already used small TCP segments. */
+ * state to PATH_BLOCKED.  Pass true for `had_small_segments` if the connection was established and
+ * already used small TCP segments.  Such a stall can set `failed_trial`. */
 void path_on_stall(struct path *path, bool had_small_segments);
 /* Records that the peer has confirmed receiving a large block of filler bytes (padding).  The
  * confirmation shows that large messages reach the peer. */

@@ -9,8 +9,9 @@
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 
-/* One attempt by this node to open a connection on behalf of a peer.  A peer asks for that when it
- * cannot connect to this node itself (inbound.h). */
+/* One attempt by this node to connect to a peer at the peer's request.  A peer that cannot connect
+ * to this node asks for such a call, and then sends its messages over the new connection
+ * (inbound.h). */
 struct peer_call {
     struct http_client *greeting; /* The HTTP request under way, or NULL if there is no attempt. */
     /* This node's outgoing link to the same peer, for the same kind of traffic (control or bulk).

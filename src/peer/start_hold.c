@@ -32,11 +32,13 @@ static bool awaits_first_answer(const struct peer_links *peer, uint64_t age_ms)
 static bool must_hold(const struct endpoint *endpoint, const struct peer_table *peers)
 {
     uint64_t age_ms = clock_monotonic_ms() - endpoint->started_ms;
-    /* A peer may report that it is connected to another process with this node's id.  That process
-     * may still be running, so this node must not send yet.  But it may also be dead, for example
-     * after a restart of this node.  The peer then drops the old connection after one response
-     * timeout.  So wait for at most two timeouts, which leaves time to reconnect and learn that the
-     * other process is gone. */
+    /* Keep holding back messages while a peer reports another process with this node's id, because
+     * two processes must not act as one member.
+     *
+     * The other process may already be dead, for example if this node has just restarted.  The peer
+     * needs one response timeout to notice that.  A second timeout gives this node time to
+     * reconnect and learn that the other process is gone.  So the hold ends two timeouts after the
+     * start at the latest. */
     uint64_t contest_ms = 2 * (uint64_t)endpoint->config.response_timeout_ms;
     for (uint32_t i = 0; i < peers->n; i++) {
         const struct peer_links *peer = peers->at[i];

@@ -132,10 +132,11 @@ static void get_status(struct network *network, raft_id id, struct link_status *
     if (peer->address.path.state == PATH_BLOCKED)
         out->blocked_ms = clock_monotonic_ms() - peer->address.path.blocked_since_ms;
     out->narrow = peer->address.path.state == PATH_NARROW;
-    /* Report a failure to connect only while the control link is down, or is up only because the
-     * peer connected to us (`one_way`).  The control link always has messages to send, so it keeps
-     * reconnecting and keeps `failure` up to date.  The bulk link may be idle, and its last failure
-     * may be long past. */
+    /* Report the last failure to connect only if this node still cannot connect to the peer.  That
+     * is so if the control link is down, or if the peer had to open it for us (`one_way`).
+     *
+     * The control link is the one to check, because it always has messages to send and so keeps
+     * trying to connect.  The bulk link may be idle, and may not have tried for a long time. */
     const struct link *control = &peer->links[LANE_CONTROL];
     peer->address.failure.calls_back = control->tunnel != NULL;
     if ((control->state != LINK_OPEN || control->one_way) && peer->address.failure.step != NULL)

@@ -164,9 +164,9 @@ static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
     reply->vote_reply.candidate = msg->incarnation;
 }
 
-/* Implements the RequestVote RPC (Raft paper, Figure 2).  A server votes even if it or the
- * candidate is missing from the server's configuration.  The candidate may have a later
- * configuration in which it needs this vote (thesis 4.1; pitfall B12 in
+/* Implements the RequestVote RPC (Raft paper, Figure 2).  This server deliberately does not check
+ * that its configuration lists the candidate, or even itself.  That configuration may be out of
+ * date, and in a newer one the candidate may need this server's vote (thesis 4.1; pitfall B12 in
  * docs/internals/TESTING.md). */
 void on_vote(struct raft *r, const struct raft_msg *msg)
 {
@@ -192,9 +192,10 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     if (granted)
         r->vote = msg->from;
     /* If this request has deposed us as leader, restart the election timer even if we refuse the
-     * vote (paper §5.6).  An election takes long on slow disks, because each voter must store its
-     * vote.  Without the restart, our timer would expire too soon, and we would depose the winner.
-     * Every deposed leader would do the same, so no leader would last. */
+     * vote (paper §5.6).  Stepping down has set a timeout that allows only for network delays.  An
+     * election can take much longer, because each voter must write its vote to disk.  With that
+     * short timeout, we would campaign too early and depose the winner.  The winner would then do
+     * the same to its successor, and no leader would last. */
     if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
@@ -216,10 +217,10 @@ static bool is_for_other_incarnation(const struct raft *r, const struct raft_msg
 
 /* Returns true if this server still counts the votes for its candidacy in the current term.
  *
- * If the voters' disks are slow, every election may time out before the votes arrive.  So a
- * candidate that has timed out and is asking for pre-votes again still counts late votes.  Each
- * voter sends its vote before it answers the new pre-vote request.  The candidate can thus win this
- * term before the pre-votes make it start the next one. */
+ * A candidate that times out becomes a pre-candidate again, in the same term, and goes on counting
+ * votes.  Otherwise, with slow disks, the votes could arrive too late in every election, and nobody
+ * would ever win.  The new pre-votes do not start the next term too early, because a voter sends
+ * its pending vote before it answers a pre-vote request. */
 static bool awaits_votes(const struct raft *r)
 {
     return r->role == RAFT_CANDIDATE ||
@@ -253,8 +254,9 @@ void on_vote_reply(struct raft *r, const struct raft_msg *msg)
     if (!pre)
         r->granted_incarnation[raft_slot(r, msg->from)] = msg->incarnation;
     if (msg->from == r->config.self) {
-        /* The candidate's own vote has just become durable, and its vote requests are sent only
-         * now.  So the wait for the replies starts now. */
+        /* The candidate's vote requests were held back until its own vote was on disk, which is
+         * now.  Restart the election timer, so that the disk write does not shorten the wait for
+         * the replies. */
         r->timer.since = r->now;
     }
     if (!granted_by_majority(r, grant))

@@ -119,10 +119,11 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
 }
 
 /* Returns true if the configuration `new` turns a witness (a member without a log) into a full
- * member, or the reverse.  Such a change is not allowed.
+ * member, or the reverse.  The caller refuses such a change.
  *
- * The function makes one exception: a learner may still change while the leader does not know its
- * incarnation (the id of its data directory). */
+ * A learner is exempt until the leader knows its incarnation (the id of its data directory).  An
+ * operator may add a learner in advance, and the node says only when it joins whether it is a
+ * witness. */
 static bool changes_witness_flag(const struct raft *r, const struct raft_members *new)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
@@ -154,8 +155,8 @@ static void append_members(struct raft *r, const struct raft_members *members)
 
 /* Appends the first log entry of a new cluster, which holds its configuration.  All initial members
  * have voted for this server, and each vote carried the id of the voter's data directory (its
- * incarnation).  The entry records those ids, so that a member that later returns with a different
- * directory is not counted. */
+ * incarnation).  The entry records those ids.  If a member later returns with a different
+ * directory, it has lost its log, and the recorded id keeps it from counting toward a majority. */
 void change_bootstrap(struct raft *r)
 {
     struct raft_members first = r->members;

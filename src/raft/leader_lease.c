@@ -104,9 +104,10 @@ raft_msec raft_lease(const struct raft *r)
 /* Call when `heartbeat` echoes this follower's latest ping.  Records how fresh the heartbeat's
  * commit index is: it covers every entry that was committed before the time `fresh_as_of`.
  *
- * That time is normally `ping_sent`, because the leader sent the heartbeat after it got the ping.
- * But a majority may have last confirmed the leader `behind_ms` before the ping arrived.  A newer
- * leader could have committed entries in that gap, so subtract `behind_ms`. */
+ * The leader sent the heartbeat after it got the ping, so that time is normally `ping_sent`.  But
+ * the leader may have been replaced without knowing it.  It can vouch for its commit index only up
+ * to the moment at which a majority last confirmed it as leader.  `behind_ms` says how long before
+ * the ping's arrival that moment was, so subtract `behind_ms`. */
 static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
     raft_msec behind = heartbeat->heartbeat.behind_ms;

@@ -6,9 +6,9 @@
 
 #include <holdfast/raft.h>
 
-/* Returns the latest time at which a majority is known to have still followed this leader.  The
- * commit index covers everything that was committed before that time.  Returns 0 if no such time
- * is known, or this server is not the leader. */
+/* Returns the latest time at which a majority is known to have followed this leader.  No newer
+ * leader can have committed an entry before that time, so this leader's commit index was up to date
+ * until then.  Returns 0 if no such time is known, or if this server is not the leader. */
 raft_msec lease_confirmed(const struct raft *r, raft_msec now);
 
 /* Call on the leader for each outgoing heartbeat.  Records the send time, and fills in the

@@ -193,11 +193,13 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     add_members(r);
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
-        /* `slot == r->n_slots` means that the new configuration lacks this server.  A leader gives
-         * a removed server a slot anyway, to send it the log until it learns of its removal.
+        /* `slot == r->n_slots` means that the server was removed from the configuration.  The
+         * leader still gives it a slot, and keeps sending it the log so that it learns of its
+         * removal.
          *
-         * A removed witness is the exception, because it stores no log.  Outside the configuration,
-         * slot_is_witness would no longer recognise it, and the leader would send it entries. */
+         * A removed witness gets no slot.  A witness stores no log and must not be sent entries.
+         * But slot_is_witness knows only the current members, so the leader would treat a removed
+         * witness as an ordinary follower. */
         bool was_witness = i < before->n && before->at[i].witness;
         if (slot == r->n_slots && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], departed[i].index > 0 ? departed[i].index : r->members_index);
@@ -367,10 +369,10 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
         old++;
     struct raft_config_at base = { .index = last, .members = *members };
     n = r->n_configs - old;
-    /* The snapshot's configuration goes into configs[0], and replaces the first `old`
-     * configurations.  Normally `old` is at least 1, because `configs` reaches back to the
-     * snapshot's index.  But push() drops the earliest configurations when the array is full, so
-     * `old` can be 0.  Then give up the oldest configuration to free the slot. */
+    /* Replace the first `old` configurations, which the snapshot makes obsolete, with the
+     * snapshot's configuration in configs[0].  `old` is 0 if the array was once full, and push()
+     * has already dropped all obsolete configurations.  The snapshot's configuration still needs a
+     * slot, so overwrite the oldest one. */
     if (old == 0) {
         ASSERT(n > 0);
         old = 1;

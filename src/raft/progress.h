@@ -35,15 +35,16 @@ struct progress {
     /* True while the leader waits for the reply to a probing append or a snapshot offer.  Meanwhile
      * the leader sends no further probe or offer. */
     bool probe_sent;
-    /* True if the last probing append had no entries.  The leader then accepts a successful reply
-     * as the end of probing even if the reply does not raise `match`. */
+    /* True if the last probing append had no entries.  Normally a successful reply ends probing
+     * only if it raises `match`.  The reply to an empty probe may just repeat `match`, and must end
+     * probing too. */
     bool probe_empty;
     /* True if appends sent to this member have gone unanswered for a whole heartbeat interval.  The
      * flag is updated once per interval, and can be true only in the state PROGRESS_REPLICATE. */
     bool is_overdue;
-    /* A reply to a heartbeat makes the leader retry whatever this member has left unanswered
-     * (retry_replication).  This flag is then set until the next heartbeat interval, so that there
-     * is only one retry per interval. */
+    /* True if the leader has already retried this member's unanswered messages in the current
+     * heartbeat interval.  Any reply to a heartbeat can trigger such a retry (retry_replication),
+     * and this flag limits the retries to one per interval. */
     bool retried;
     /* True if the leader has started to resend the unacknowledged appends to this member.  Until
      * `match` rises or the heartbeat interval ends, the leader then ignores the member's rejections
@@ -68,9 +69,10 @@ struct progress {
      * clock. */
     raft_msec promised_until;
 
-    /* The `ping` number from the member's latest heartbeat reply, or 0.  The leader echoes the
-     * number in its next heartbeat.  The member then knows that this heartbeat is newer than that
-     * reply, which tells it how stale its own data can be (leader_lease.c). */
+    /* The latest `ping` number that the member has sent in a heartbeat reply, or 0.  The leader
+     * echoes the number in its next heartbeat.  The echo shows the member that the heartbeat's
+     * commit index is no older than the ping.  The member uses this to measure how stale its data
+     * may be (leader_lease.c). */
     uint64_t ping;
     raft_msec ping_received;
     /* The values of `match` and `next` at the start of this heartbeat interval. */

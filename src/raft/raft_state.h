@@ -91,9 +91,9 @@ struct raft {
      * `term`. */
     struct raft_terms log;
 
-    /* A faulty peer must not be able to raise this server's term without bound.  So until the time
-     * `term_limit_until`, no single peer can raise the term above `term_limit`.  follow_term in
-     * role.c enforces this. */
+    /* The highest term to which one peer's messages can raise this server's term.  Without a limit,
+     * a faulty peer could send the largest possible term, and no election could follow.  The limit
+     * is valid until the time `term_limit_until`.  follow_term in role.c then sets a new one. */
     raft_term term_limit;
     raft_msec term_limit_until;
     /* The last member that sent a term above `term_limit`, and the term that it sent.  Both are 0
@@ -149,8 +149,8 @@ struct raft {
      * leader has reported to it.  `saved_mark` is the last mark that was written to disk.  Neither
      * ever decreases. */
     struct raft_position mark, saved_mark;
-    /* The earliest time at which the witness saves a `mark` that only a heartbeat has raised.  This
-     * limits how often heartbeats cause disk writes. */
+    /* Heartbeats raise `mark` too, and saving it after each one would cause many disk writes.  So a
+     * heartbeat does not make the witness save `mark` before this time. */
     raft_msec mark_due;
 
     /* During an election, whether each server has granted this server its pre-vote or its vote, as
@@ -184,17 +184,19 @@ struct raft {
         raft_index marked; /* The highest index that a witness was asked to acknowledge. */
         /* The highest index that a majority has stored, without counting witnesses. */
         raft_index stored;
-        /* The leader measures in rounds how fast the voters other than the witness store entries.
-         * Each round has a target, `round_index`, and ends at the latest when `stored` reaches that
-         * target.  If a round takes too long, the witness is needed.  `round_size` is the backlog
-         * at the round's start: `round_index` minus `stored`. */
+        /* The leader times, in rounds, how fast the voters with a log store entries.  In each
+         * round, `stored` has to reach the target `round_index`.  If a round times out, the leader
+         * starts to commit with the witness's help (`is_needed`).  check_need in witness.c has the
+         * full rules.
+         *
+         * `round_size` is how far `stored` was below the target when the round began. */
         raft_index round_index, round_size;
-        /* `round_since` is the time at which the current round (see `round_index`) began.
-         * `progress_at` is the last time in this round that the voters with a log advanced the
-         * index `stored`.  It starts out equal to `round_since`. */
+        /* `round_since` is the time at which the current round of measuring began.  `progress_at`
+         * is the time at which `stored` last grew, or `round_since` if `stored` has not grown in
+         * this round. */
         raft_msec round_since, progress_at;
-        /* True at the start of each round.  Becomes false if `stored` stops growing for the length
-         * of a commit timeout. */
+        /* True if the voters with a log have not stalled during the current round.  A stall is a
+         * whole commit timeout in which the index `stored` does not advance. */
         bool is_steady;
     } witness;
     raft_msec heartbeat_deadline;

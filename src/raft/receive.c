@@ -239,10 +239,11 @@ enum raft_status on_message(struct raft *r, const struct raft_msg *msg,
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return RAFT_OK;
     }
-    /* Two kinds of message skip the usual comparison of terms.  A vote request must not always
-     * raise our term, for example while our leader is alive, so on_vote compares the terms itself.
-     * A granted pre-vote carries the term that we would campaign in, and that term has not begun
-     * yet. */
+    /* Two kinds of message skip the usual comparison of terms:
+     *   - A vote request.  on_vote compares the terms itself, because it may ignore a higher term,
+     *     for example while our leader is alive.
+     *   - A granted pre-vote.  It carries the term that we would campaign in, which has not begun.
+     */
     bool is_granted_pre_vote =
         msg->type == RAFT_VOTE_REPLY && msg->vote_reply.pre && msg->vote_reply.granted;
     bool is_exempt = msg->type == RAFT_VOTE || is_granted_pre_vote;

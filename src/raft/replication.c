@@ -26,8 +26,8 @@
 
 static void append_message(struct raft *r, uint32_t slot, raft_index prev, uint32_t n)
 {
-    /* The caller must not pass a `prev` below `log.base`.  The message needs the term of entry
-     * `prev`, and compaction has discarded the terms of those entries (pitfall B21 in
+    /* The message needs the term of the entry `prev`.  Compaction has discarded the terms of the
+     * entries before `log.base`, so `prev` must not be one of them (pitfall B21 in
      * docs/internals/TESTING.md). */
     ASSERT(prev >= r->log.base);
     struct raft_msg *msg = raft_message(r, RAFT_APPEND, r->slot_id[slot]);
@@ -197,12 +197,13 @@ static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
     struct progress *p = &r->progress[slot];
     bool answers_probe = p->state == PROGRESS_PROBE && match + 1 >= p->next;
     bool advanced = progress_matched(p, match);
-    /* A probe is an append that tests where the follower's log matches the leader's.  If the
-     * follower has accepted the current probe, resume normal replication after `p->match`.
+    /* A probe is an append that tests where the follower's log matches the leader's.  Once the
+     * follower accepts the probe, resume normal replication after `p->match`.
      *
-     * A late reply to an older append must not count, or the leader would send all entries after
-     * `p->match` again.  The reply to a probe with entries raises `p->match` (`advanced`).  Only
-     * the reply to an empty probe may just repeat `p->match`. */
+     * A late reply to an older append can look like the answer to the probe.  Resuming on such a
+     * reply would send all entries after `p->match` again.  So require that the reply has raised
+     * `p->match` (`advanced`).  The exception is a probe without entries, whose reply may just
+     * repeat `p->match`. */
     if (answers_probe && (advanced || (p->probe_empty && match == p->match)))
         progress_become_replicate(p);
     /* If the follower's log now reaches the leader's last compacted entry, the follower needs no
@@ -216,12 +217,15 @@ static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
 
 /* Call when a follower has refused an append.  Returns true if the follower lacks the entry
  * `log.base`, the last one that the leader has compacted.  Appends can then no longer repair the
- * follower's log.
+ * follower's log.  There are three ways to tell:
+ *   - `agree`, the leader's estimate of the last index at which the logs match, is below
+ *     `log.base`.
+ *   - `conflict`, the follower's own estimate of that index, is below `log.base`.
+ *   - `agree` is `log.base`, but the follower's entry there has an older term than the leader's.
+ *     Its term is at most `conflict_term`, the follower's term at `conflict`.
  *
- * `agree` is the leader's estimate of the last index at which the two logs match.  `agree` alone is
- * not enough, because the search for it (terms_find) stops at `log.base` even if the logs differ
- * there.  So also check the hint in the follower's reply.  `conflict` is the last index at which
- * the follower's log might match, and `conflict_term` is the follower's term at that index. */
+ * The first test alone would miss cases, because `agree` comes from terms_find, which returns
+ * `log.base` even if the logs differ there. */
 static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg, raft_index agree)
 {
     return agree < r->log.base || msg->append_reply.conflict < r->log.base ||

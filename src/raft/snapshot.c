@@ -75,11 +75,11 @@ void snapshot_if_needed_all(struct raft *r)
 void snapshot_offer(struct raft *r, uint32_t slot)
 {
     r->progress[slot].probe_sent = true;
-    /* The offered snapshot must include `log.base`, the last entry that the Raft core treats as
-     * compacted.  That entry is normally committed.  But the core remembers only a limited number
-     * of terms.  After thousands of terms without a commit, it must forget some uncommitted
-     * entries, which moves `log.base` beyond the commit index.  A snapshot cannot include
-     * uncommitted entries, so offer none until more entries are committed. */
+    /* The offered snapshot must include `log.base`, the last compacted entry, and a snapshot can
+     * include only committed entries.  `log.base` is almost always committed.  But the Raft core
+     * has room for only RAFT_RUNS_MAX terms, and makes room by treating the oldest term's entries
+     * as compacted.  After that many terms without a commit, `log.base` passes the commit index.
+     * Offer nothing until the commit index has caught up. */
     if (r->log.base > r->commit)
         return;
     struct raft_msg *msg = raft_message(r, RAFT_SNAPSHOT, r->slot_id[slot]);
@@ -119,14 +119,13 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
  *   - The snapshot ends at or before the commit index.  Installing it would undo committed
  *     entries (pitfall B51 in docs/internals/TESTING.md).
  *   - The snapshot's term is above the server's, so no known leader can have offered it.
- *   - The snapshot ends before `log.base`.  The entries after `last` must be kept if the log's
- *     entry at `last` has the term `last_term`.  The server has dropped that entry, so it cannot
- *     compare the terms. */
+ *   - The snapshot ends before `log.base`, so the server no longer knows the term of its entry
+ *     at `last`.  It needs that term to decide whether to keep the rest of its log. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
-    /* A server that has lost its state accepts any snapshot whose last entry is at or after
-     * `log.base`.  The snapshot's term may be higher than the server's current term, because a
-     * server without a state ignores all messages and so misses new terms. */
+    /* A server that has lost its state needs only a snapshot from which its log can continue.  So
+     * the snapshot must end at the entry `log.base` or later.  `last_term` is not compared with
+     * `r->term` here.  Such a server ignores all messages, so `r->term` may be out of date. */
     if (r->stateless)
         return last <= RAFT_NUMBER_MAX && last_term > 0 && last_term <= RAFT_NUMBER_MAX &&
                (last > r->log.base || (last == r->log.base && last_term == r->log.base_term));
@@ -136,17 +135,17 @@ static bool is_installable(const struct raft *r, raft_index last, raft_term last
 
 /* Updates the log after a snapshot that ends at the entry `last` has been installed.  This follows
  * rules 6 and 7 of the InstallSnapshot RPC (paper §7).  If the log has an entry at `last` with the
- * term `last_term`, the entries after it are kept.  Otherwise the whole log is discarded.  That
- * loses no committed entry after `last`, because a log that differs from the snapshot at `last` has
- * none.
+ * term `last_term`, the entries after it are kept.  Otherwise the log has diverged from the
+ * committed entries or ends before `last`, and the whole log is discarded.
  *
  * Installing a snapshot never lowers the term, and never clears the vote within a term (pitfalls B3
  * and B4 in docs/internals/TESTING.md).
  *
- * A candidate need not give up its election, although the voters judge it by the log that it had
- * before the snapshot.  If it wins term T, that old log had every entry committed before term T.
- * Any entry that the snapshot added must then have been committed in a term after T.  In that case
- * a majority has already left term T, and will reject the winner's entries. */
+ * A candidate may continue its election, although its vote requests describe its old log, from
+ * before the snapshot.  Suppose that it wins term T, and that the snapshot has added entries.  A
+ * winner's log has every entry committed in earlier terms, so the added entries were committed in a
+ * term after T.  A majority is therefore already past term T, and will reject whatever the winner
+ * appends. */
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
                               const struct raft_members *members)
 {

@@ -7,8 +7,8 @@
  * (docs/internals/RAFT.md, "Timeouts"). */
 #include "timers.h"
 
-/* On a slow network or disk, the timeouts are multiples of the measured latency.  These factors
- * give the shortest and the longest timeout. */
+/* On a slow network or disk, the election timeout is chosen at random between LATENCIES_MIN and
+ * LATENCIES_MAX times the measured latency.  The other timeouts use LATENCIES_MAX. */
 enum { LATENCIES_MIN = 2, LATENCIES_MAX = 4 };
 
 static raft_msec at_least(raft_msec floor_ms, raft_msec ms)
@@ -53,9 +53,10 @@ void election_timer_reset(struct raft *r, enum election_wait wait)
 
 /* Returns the time at which the election timer expires.
  *
- * The timeout grows with the measured latency, and each call uses the latest measurement.  An
- * unfinished disk write is measured by the time that it has taken so far.  So while a slow disk is
- * still writing a vote, the deadline keeps moving later.
+ * Each call computes the timeout from the latest measured latency, so the deadline can move while
+ * the timer runs.  For a candidate that waits for votes, the latency includes a disk write, because
+ * a vote must be saved.  While a slow write is in progress, the measured latency keeps rising, and
+ * the candidate keeps waiting.
  *
  * The random part of the timeout grows with the latency too.  Otherwise, on a slow network,
  * candidates would time out before they heard from each other, and would keep splitting the
@@ -70,9 +71,9 @@ raft_msec election_deadline(const struct raft *r)
     if (r->leader != 0)
         earliest += r->latency.pause_ms;
     /* This server may have promised a leader not to vote for another server before
-     * `promised_until`.  It must not start an election and vote for itself before then either.  The
-     * promise can outlast the election timeout if the server made it before a restart, with a
-     * longer timeout. */
+     * `promised_until`.  Starting an election would break that promise too, so wait until then.
+     * The promise can end later than `earliest` if this server was restarted with a shorter
+     * election timeout. */
     if (earliest < r->promised_until)
         earliest = r->promised_until;
     raft_msec spread = c->election_max_ms - c->election_min_ms + 1;

@@ -3,17 +3,16 @@
  *
  * In place of a log, a witness keeps a *mark*: the index and term of the last entry that it has
  * acknowledged.  The witness votes only for candidates whose log reaches the mark, and never
- * campaigns.  To Raft, the witness looks like a follower that receives a whole prefix of the
- * leader's log at once.  So quorums and the safety proof (paper §5.4.3) are unchanged.  For
- * example:
+ * campaigns.  So it acknowledges and votes just like a follower that has stored all entries up to
+ * the mark.  Quorums and the safety proof (paper §5.4.3) are therefore unchanged.  For example:
  *
- *   A (leader)    1 2 3 4 5 6     entries 5 and 6 are committed by A and W
- *   B (down)      1 2 3 4         W refuses to vote for B until B has entry 6
- *   W (witness)             6
+ *     A (leader)    1 2 3 4 5 6     entries 5 and 6 are committed by A and W
+ *     B (down)      1 2 3 4         W refuses to vote for B until B has entry 6
+ *     W (witness)             6
  *
  * If A now fails, B cannot be elected, because W's mark is ahead of B's log.  To keep that rare,
- * the leader asks the witness to acknowledge uncommitted entries only while it cannot commit them
- * without the witness.
+ * the leader normally commits entries without the witness.  It asks for the witness's
+ * acknowledgement only while too many of the other voters are down or slow.
  *
  * docs/internals/WITNESS.md has the numbered rules.  Rule 1, on voting, is implemented in
  * election.c. */
@@ -115,20 +114,21 @@ static raft_index stored_with(const struct raft *r, raft_index witnessed)
 }
 
 /* Decides whether commits need the witness, the voter without a log (rule 4 in
- * docs/internals/WITNESS.md).  `stored` is the highest index that a majority has without the
- * witness.  `markable` is the highest index that a majority would have if the witness were counted.
- * The entries between the two are the backlog of the other voters.
+ * docs/internals/WITNESS.md).  `stored` is the highest index that a majority has, not counting the
+ * witness.  `markable` is the highest index that could commit with the witness's help.  The entries
+ * between the two are the backlog of the other voters.
  *
- * The witness becomes needed if the other reachable voters are not a majority, or if they have a
- * backlog and `stored` does not advance for `timeout`.
+ * The leader starts to use the witness if the other reachable voters are not a majority, or if they
+ * have a backlog and `stored` does not advance for `timeout`.
  *
- * While the witness is needed, the other voters catch up in rounds, like a new server in thesis
- * 4.2.1.  A round ends when they have stored the backlog that they had at its start.  At the end of
- * a round, the witness stops being needed in two cases:
- *   - The round took less than `timeout`.  The other voters have caught up.
- *   - They made steady progress, but their backlog has not shrunk.  With the witness, new writes
- *     commit faster than these voters store them, so they would never catch up.  Without the
- *     witness, new writes wait for them. */
+ * The other voters then catch up in rounds, like a new server in thesis 4.2.1.  A round ends when
+ * they have stored the backlog that they had at its start.  If the round took less than `timeout`,
+ * they have caught up, and the leader stops using the witness.
+ *
+ * The leader also stops using the witness after a round in which the voters made steady progress
+ * but their backlog did not shrink.  The witness is then letting writes commit faster than the
+ * voters can store them, so the voters would never catch up.  Dropping the witness slows the writes
+ * to the voters' pace. */
 static void check_need(struct raft *r, raft_index stored, raft_index markable)
 {
     struct witness_use *use = &r->witness;
@@ -166,9 +166,10 @@ void witness_send_mark(struct raft *r, uint32_t slot)
  * acknowledge entries.  The witness then refuses to vote for a candidate whose log ends before the
  * mark.  There are two cases.
  *
- * If the leader needs the witness to commit, it marks the newest entry that lacks only the
- * witness's acknowledgement for a majority.  A later entry could be lost from every log in a crash,
- * and the witness would then refuse all candidates (rule 3 in docs/internals/WITNESS.md).
+ * If commits depend on the witness, the leader marks the newest entry that the witness's
+ * acknowledgement would commit.  The mark must not go further.  Later entries are not yet durable
+ * on enough voters, so a crash could erase them from every log.  No candidate would then reach the
+ * mark, and the witness would refuse them all (rule 3 in docs/internals/WITNESS.md).
  *
  * Otherwise the mark only tests that the witness's disk works.  The leader marks its last no-op or
  * configuration entry, once that entry is committed.  Every future leader has that entry anyway, so

@@ -22,9 +22,9 @@ void witness_save_if_due(struct raft *r);
 /* Call on a witness before it answers a vote request.  A witness refuses a candidate whose log ends
  * before the witness's mark, the newest log index and term that it knows of.
  *
- * The mark on disk may be older than the mark in memory.  If the candidate's log ends between the
- * two, the witness would refuse the candidate now, but could vote for it after a restart.  In that
- * case, this function saves the newer mark. */
+ * A restart must not turn that refusal into a vote, because the candidate may lack committed
+ * entries.  But the mark on disk may be older than the mark in memory.  So if the mark on disk
+ * would let the refused candidate pass, this function saves the newer mark. */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg);
 
 /* Call on a leader after each event.  Decides whether the leader needs the acknowledgement of a

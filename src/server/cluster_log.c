@@ -284,10 +284,11 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
         log->process->options.storage != STORAGE_LMDB)
         return;
     count_voters(log, status, &count);
-    /* The advice names the running node with the lowest address, `count.first`.  An operator who
-     * follows the advice first stops that node, and `count.first` then becomes a higher address.
-     * Naming that address would contradict the advice that the operator is following.  So log new
-     * advice only for an address below the one named before. */
+    /* The advice tells the operator to stop the running nodes and start a new cluster on
+     * `count.first`, the running node with the lowest address.  Once the operator stops that node,
+     * `count.first` becomes a higher address.  Advice that named the higher address would
+     * contradict what the operator is already doing.  So log new advice only for an address below
+     * the one named before. */
     if (count.seen == count.needed || count.first[0] == '\0' ||
         (log->advised_first[0] != '\0' && strcmp(count.first, log->advised_first) >= 0))
         return;
@@ -353,8 +354,9 @@ static void log_learner(struct cluster_log *log, const struct node_status *statu
              status->applied, status->leader_commit);
 }
 
-/* Returns true if this node's cluster is new, and too few of its initial members have started to
- * elect a leader.  A member counts as missing only after this node has waited for silence_limit_ms.
+/* Returns true if this node's cluster is new, and cannot elect a leader because too few of its
+ * initial members are running.  A member counts as missing only after this node has waited for
+ * silence_limit_ms.
  *
  * Returns false if a peer has refused this node.  Waiting does not help then: the node's flags are
  * wrong, or the cluster has already formed without it. */

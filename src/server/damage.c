@@ -27,8 +27,8 @@
 #include <unistd.h>
 
 /* When the process detects damaged data, it restarts to check its files.  If that check finds
- * nothing, but damage is detected again within this time, the process exits.  Otherwise it could
- * restart in an endless loop. */
+ * nothing, and the same error keeps coming back, the process could restart forever.  So for this
+ * long after such a false alarm, detecting damage makes the process exit instead of restarting. */
 enum { FALSE_ALARM_MS = 10 * 1000 };
 
 static const char OWN_PROGRAM[] = "/proc/self/exe";
@@ -74,9 +74,9 @@ void server_restart(void)
 
 static void on_panic(enum exit_status status)
 {
-    /* Any panic may be a symptom of damaged files, so request a check of the data directory at the
-     * next start.  The exception is EXIT_STATUS_REFUSED, which means that the other members have
-     * refused this node. */
+    /* A panic may be a symptom of damaged files, so request a check of the data directory at the
+     * next start.  EXIT_STATUS_REFUSED needs no check, because its cause is known: the other
+     * members have refused this node. */
     bool check_is_requested =
         status != EXIT_STATUS_REFUSED && data_directory_request_check(watch.path);
     if (check_is_requested && status == EXIT_STATUS_CORRUPT && may_restart()) {

@@ -145,9 +145,9 @@ struct stored_members {
      * that there are no other members. */
     bool is_known;
     char own[ADDRESS_MAX + 1]; /* This node's own raft address, or "" if the log is unreadable. */
-    /* The log's metadata lists the other members in rows named "peer.N", and an empty row ends the
-     * list.  True once that empty row has been read.  Any further rows are left over from a longer
-     * list. */
+    /* True once the empty "peer.N" row has been read.  The log's metadata lists the other members
+     * in rows named "peer.N", and an empty row ends that list.  Any rows after the empty one are
+     * left over from an older, longer list. */
     bool peers_ended;
 };
 
@@ -204,14 +204,15 @@ static bool on_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-/* Writes the other members' addresses to `out`, separated by commas.  Both the log and the state
- * store a list of members.  The log's list is always read.  The state's list is added if the log's
- * list is empty, or if `from_both` is set.  If the directory says nothing about any member, `out`
- * is the placeholder "ADDRESS".
+/* Writes the other members' addresses to `out`, separated by commas.  If the directory has no
+ * readable record of the membership, writes the placeholder "ADDRESS".
  *
- * The state's list includes this node.  To leave this node out, the function needs the node's own
- * address, which it reads from the log.  So if the log is unreadable, `out` may include that
- * address.  That is harmless, because a node ignores its own address in --join. */
+ * The addresses come from the list of members in the log.  The state has a list too, which is added
+ * if the log's list is empty or if `from_both` is set.
+ *
+ * The state's list includes this node, whose address is normally filtered out.  But that address is
+ * read from the log, so it may remain in `out` if the log is unreadable.  That is harmless, because
+ * a node ignores its own address in --join. */
 static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX])
 {
     struct stored_members members = { 0 };
@@ -220,9 +221,9 @@ static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX
     if (includes_own)
         directory_scan_rows(path, READONLY_STATE, on_row, &members);
     strcpy(out, members.is_known || members.list.n > 0 ? "" : "ADDRESS");
-    /* If the log did not tell us this node's address (`members.own`), the loop below cannot filter
-     * that address out.  But the state's list always includes this node.  So a list with only one
-     * address has no other members to report. */
+    /* The state's list always includes this node, so a list with one address means that there are
+     * no other members.  Handle that case here if this node's address (`members.own`) is unknown.
+     * The loop below would otherwise report this node as another member. */
     if (includes_own && members.own[0] == '\0' && members.list.n == 1)
         return;
     for (uint32_t i = 0; i < members.list.n; i++)

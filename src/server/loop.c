@@ -25,8 +25,9 @@
  * finds a peer socket ready.  Therefore `wake` also arms a priority-0 timer that calls node_run
  * after a millisecond.
  *
- * Peers cannot starve the clients for long either.  Flow control makes a peer stop sending until it
- * gets an answer, and answers are sent only in node_run. */
+ * Peers cannot starve the clients for long.  A peer may send only a limited amount before it must
+ * wait for an answer, and only node_run sends answers.  So the peer sockets run dry between two
+ * calls of node_run, and libevent gets to the clients. */
 #include "loop.h"
 
 #include <holdfast/clock.h>
@@ -76,14 +77,15 @@ static uint64_t to_libevent_clock(uint64_t ms)
     return (converted_us + 500) / 1000;
 }
 
-/* Makes sure that the timer fires no later than the node's next deadline.  If the deadline has
- * moved to a later time, the timer is left alone: it fires early, and is then armed again.  That is
- * cheaper than rearming it at each change, because most deadlines are postponed many times.
+/* Makes sure that the timer fires no later than the node's next deadline.  The timer is only ever
+ * moved to an earlier time.  If the deadline is postponed, the timer fires too early, and is then
+ * armed again.  That is cheaper than rearming it at each change, because most deadlines are
+ * postponed many times.
  *
- * A node that does a long task in pieces sets `woken` after each piece, to be run again.  The timer
- * has priority over the clients' sockets.  If it fired at once each time, no client would be served
- * until the task ended.  So while `woken` is set, the timer is armed a millisecond ahead, even if a
- * deadline has already passed. */
+ * While `woken` is set, the deadline is ignored, and the timer is set for one millisecond from now.
+ * The node sets `woken` between the pieces of a long task, and its deadline may already have passed
+ * then.  Timers run before the clients' sockets, so a timer that fired at once after every piece
+ * would keep all clients waiting until the task ended. */
 static void arm(struct loop *loop)
 {
     uint64_t now = clock_boot_ms();
@@ -107,9 +109,10 @@ static void run(struct loop *loop)
     /* libevent schedules timers from a cached time.  After a long node_run that time is old, and
      * the timer would fire early. */
     event_base_update_cache_time(loop->base);
-    /* A fallback timer only makes sure that node_run runs soon, and node_run has just run.  If the
-     * timer stayed armed, it would wake the process needlessly after every request.  `arm` never
-     * postpones an armed timer, so mark the timer as not armed. */
+    /* The timer may have been armed just to make sure that node_run is called soon.  That call has
+     * now happened, so the timer would wake the process for nothing.  `arm` never postpones a timer
+     * that is armed.  Pretend that the timer is not armed, so that `arm` moves it to the node's
+     * next deadline. */
     if (loop->timer_is_fallback)
         loop->armed_ms = UINT64_MAX;
     arm(loop);

@@ -22,9 +22,9 @@ struct loop {
     struct event_base *base;
     /* The node that this loop drives.  It is NULL before loop_start and after loop_stop. */
     struct node *node;
-    /* Calls node_run at the node's next deadline.  If the node has asked to run (`woken`), the
-     * timer fires within a millisecond instead, in case busy peer sockets keep the event
-     * `iteration_end` from running. */
+    /* Calls node_run at the node's next deadline.  The timer is also a fallback for
+     * `iteration_end`, which libevent does not run as long as peer sockets are busy.  So when the
+     * node asks to run (`woken`), the timer is set to fire within a millisecond. */
     struct event *timer;
     /* Calls node_run after the sockets that are ready in this loop iteration have been served. */
     struct event *iteration_end;

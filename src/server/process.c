@@ -266,9 +266,9 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     process->check = server_watch_damage(process);
     if (storage_check_maps(options, message) != OK)
         return refuse_start(message);
-    /* CHECK_REQUESTED means that the process has re-executed itself after finding damage, and the
-     * full check that follows can take a long time.  systemd has not noticed the restart, and
-     * expects the process to stay responsive.  So a temporary thread pings systemd's watchdog and
+    /* CHECK_REQUESTED means that the process has found damage, and has re-executed itself to run a
+     * full check.  That check can take a long time.  To systemd this is still the same running
+     * service, so its watchdog stays active.  A temporary thread therefore pings the watchdog and
      * answers health probes during the check. */
     struct stand_in *stand_in = NULL;
     if (process->check == CHECK_REQUESTED)
@@ -313,9 +313,11 @@ static int refuse_move(const struct process *process)
         options->peers.n > 0 ? others : options->raft_addr);
 }
 
-/* Refuses to start a node that was removed from its cluster.  With --rejoin, arranges that the node
- * joins again as a new member.  This step comes after open_node, because the advice on how to
- * rejoin needs the node's list of members. */
+/* Refuses to start a node that was removed from its cluster, and prints the command for joining
+ * again.  That command needs the list of members, so call this after open_node.
+ *
+ * With --rejoin, this start is refused too, but nothing is printed.  server_after_removal then
+ * restarts the node as a new member. */
 static int check_removed(struct process *process)
 {
     char text[META_TEXT_MAX];
@@ -386,8 +388,9 @@ static bool budget_descriptors(struct process *process)
     uint32_t known_peers = process->config.n_members > 0 ? process->config.n_members - 1 : 0;
     uint32_t peers = MAX(known_peers, VOTERS_MAX - 1);
     uint32_t threads = (uint32_t)process->options.http_threads;
-    /* Each address of --http-listen after the first needs one more listening socket in each HTTP
-     * thread. */
+    /* Subtract the descriptors of additional listening sockets from `limit`.  Each comma in
+     * --http-listen adds an address, and every HTTP thread needs its own socket for that
+     * address. */
     uint32_t sockets_per_address = MAX(threads, 1);
     for (const char *at = process->options.http_listen; *at != '\0'; at++)
         if (*at == ',')
@@ -459,8 +462,9 @@ static void on_removed(void *arg, const char *why)
         bool is_new = process->must_join || process->must_discover;
         bool is_starting =
             status.witness ? status.leader_silence_ms == UINT64_MAX : status.catching_up;
-        /* Work out whether the removal happened while this node was down.  We assume so if an
-         * existing member learns of its removal while it is still starting. */
+        /* With --rejoin, a node that was removed while it was down joins again.  A node that was
+         * removed while it was running stays out.  We assume that the node was down if it hears of
+         * its removal while it is still starting, unless it has only just joined. */
         bool was_down = is_starting && !is_new;
         process->after_removal = was_down ? REMOVAL_REJOIN : REMOVAL_WAIT;
         log_warn("this node was removed from the cluster", "why=\"%s\"", why);

@@ -151,9 +151,11 @@ void server_advise_on_first_start(const struct process *process, const char *fir
     snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
              process->config.identity.cluster);
     /* The suggested command makes the node at `first` start a cluster alone, and makes every other
-     * node join it.  If the nodes were restored from a backup, their data must be dealt with
-     * beforehand.  The node at `first` runs `recover`, which turns its data into a cluster of one.
-     * Every other node moves its data aside. */
+     * node join it.
+     *
+     * A node that was restored from a backup already has data, and needs the extra step `before`.
+     * On the node at `first`, that step is `recover`, which turns the data into a cluster of one.
+     * On any other node, the step moves the data aside. */
     if (restored)
         before = is_first ? server_tool_command(recover, process->path)
                           : server_aside_command(process->path);

@@ -14,7 +14,7 @@ struct process;
 /* The state of the periodic check of the certificate files. */
 struct tls_watch {
     struct event *timer;
-    /* When the certificates' expiry dates were last checked.  If this is 0, they are checked the
+    /* The monotonic time of the last check of the certificates' expiry dates.  0 forces a check the
      * next time `timer` fires. */
     uint64_t expiry_checked_ms;
     /* True if we have warned that the client port's or the raft port's certificate is expiring, and

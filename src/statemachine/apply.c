@@ -37,12 +37,12 @@
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_reads.h>
 
-/* Subtracts the cost of decoding a command and checking its permissions from the time budget
- * `*work`.  A command may be applied in several parts.  It is decoded for every part, but its
- * permissions are checked only for the first.
+/* Subtracts the cost of decoding a command and checking its permissions from `*work`, the budget of
+ * processor time.  A large command takes several calls to apply.  Every call decodes the command,
+ * but only the first call checks the permissions.
  *
- * Call this function after running the operations.  If it were called before, it could use up a
- * small budget, and the command would make no progress. */
+ * Run the command first, and subtract this cost afterwards.  Otherwise the cost alone could use up
+ * a small budget in every call, and the command would never make progress. */
 static void spend_on_steps(const struct command *command, bool is_first_call, uint64_t *work)
 {
     enum { WORK_DECODE_STEP = 2 };
@@ -258,7 +258,9 @@ enum err statemachine_query(struct statemachine *sm, struct program_run *run, st
     else if (begins && command.as != 0)
         result->err = auth_store_authorize(sm, 0, &command, &result->failed_op);
     run->lease_clock_ms = max_u64(run->lease_clock_ms, statemachine_lease_clock(sm));
-    /* While this transaction was paused, writes and other pops may have changed the claim cache. */
+    /* This call may resume a KV_POP that was paused halfway through its queue.  Other requests may
+     * have changed the cache of claimed jobs (claim_cache.h) during the pause, so the KV_POP must
+     * finish without that cache. */
     run->uses_claim_cache = false;
     if (result->err == OK)
         err = program_continue(sm, run, &command, work, result);

@@ -13,12 +13,12 @@
  * Clients must be able to empty a full store.  A delete has no charge, because the put that created
  * the key was also charged for its deletion.  But removing data can involve a small write:
  *
- *   - A delete that has an idempotency key stores its result.
- *   - A worker that takes a job from a queue may create a key to mark it as taken (a "claim").
+ *     - A delete that has an idempotency key stores its result.
+ *     - A worker that takes a job from a queue may create a key to mark it as taken (a "claim").
  *
- * These writes may exceed the limits by a margin, called the overdraft.  The overdraft stays within
- * the space that the members keep in reserve.  Otherwise these writes could fill a member's file
- * completely, and that member could no longer apply even a delete. */
+ * These writes may exceed the limits by a margin, called the overdraft.  They must never fill a
+ * member's file completely, because that member could then no longer apply even a delete.  So the
+ * overdraft stays within the space that the members keep in reserve. */
 #include "charges.h"
 
 #include "idempotency.h"
@@ -44,14 +44,15 @@ enum {
      * has reached its limit on disk space.  Storing the result may exceed that limit by this many
      * bytes.  Every member keeps pages in reserve for this (STATE_RESERVE_PAGES). */
     RESULT_OVERDRAFT_BYTES = 512 * 1024,
-    /* Replaces RESULT_OVERDRAFT_BYTES for a command that changes keys, which in a full store
-     * usually means a delete.  This margin is larger.  So if requests that change nothing have used
-     * up the smaller margin, there is still room for the result of a delete. */
+    /* Like RESULT_OVERDRAFT_BYTES, but for the result of a command that changes keys, such as a
+     * delete.  This margin is larger, so that the results of requests that change nothing cannot
+     * use up the room that a delete needs. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
-    /* A delete with an idempotency key must store its result for retries, even on a full disk.  So
-     * each member reserves the space of one result per live key, up to this total.  The total has
-     * room for tens of thousands of results.  That many can pile up, because a result stays until
-     * it expires unless the client confirms that it has received the result. */
+    /* Clients must be able to delete keys one by one on a full disk, but each delete with an
+     * idempotency key stores its result for retries.  So each member reserves space for one result
+     * per live key, up to this many bytes.  That is enough for tens of thousands of results.  So
+     * many can pile up if clients do not acknowledge their results, which then stay until they
+     * expire. */
     RESULT_RESERVE_BYTES_MAX = 6 * 1024 * 1024,
     /* A worker that takes a job from a queue (KV_POP) may create a key that marks the job as taken.
      * Workers must be able to drain a queue even in a full store.  So creating this key is allowed
@@ -59,12 +60,14 @@ enum {
      * space by this many bytes too, on top of the allowance that deletes get (delete_overdraft). */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
-    /* A write with an idempotency key has its result stored for retries.  Up to this total size,
-     * results are stored without checking the cluster's limit on disk space (the charge limit).
+    /* The result of a write with an idempotency key is stored for retries.  While all stored
+     * results together fit into this many bytes, a new result is exempt from the cluster's limit on
+     * disk space (the charge limit).
      *
-     * The limit can fall far below the space already used, for example when a member with a full
-     * disk becomes necessary for a majority.  Without this allowance, every write with an
-     * idempotency key would then be refused, even a delete. */
+     * That limit is what a majority of the voters can store, so it can suddenly fall far below the
+     * space already used.  For example, a voter fails, and the remaining majority includes one with
+     * a full disk.  Without the exemption, every write with an idempotency key would then be
+     * refused, even a delete. */
     RESULTS_ALWAYS_STORED_BYTES = 256 * 1024,
 };
 
@@ -181,13 +184,13 @@ static uint64_t result_reserve(uint64_t keys)
     return min_u64(keys * result_charge(result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
 }
 
-/* Returns by how many bytes a command that changes keys may exceed the limit on disk space
- * (`charge_limit`) to store its result.  Deletes must work even at that limit, but a delete with an
- * idempotency key has to store its result for retries.
+/* Returns by how many bytes the stored result of a command that changes keys may exceed the limit
+ * on disk space (`charge_limit`).  This allowance exists for deletes.  They must work even at the
+ * limit, but a delete with an idempotency key needs space to store its result for retries.
  *
- * Clients may delete the keys one by one, so the allowance grows with the number of keys.  It uses
- * the number from before the current log entry, so that it does not shrink while the entry deletes
- * keys. */
+ * Clients may delete the keys one by one, with one result each.  So the allowance grows with the
+ * number of keys in the store.  The keys are counted as of before the current log entry, so that a
+ * delete does not shrink its own allowance. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
     return DELETE_OVERDRAFT_BYTES + result_reserve(sm->applied_keys);
@@ -200,9 +203,9 @@ static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uin
     uint64_t total = sm->mvcc.charged + charge;
     if (charge == 0 || excess(total, sm->charge_limit) <= overdraft)
         return OK;
-    /* The write does not fit.  Record the disk space that its log entry needs at least: the charges
-     * of the entry's earlier operations, plus `charge`.  The leader will try to find that much
-     * space, and then propose the write again. */
+    /* The write does not fit.  Record how much space it needs in the state: what its earlier
+     * operations have used, plus `charge`.  This is a minimum, because more operations may follow.
+     * The leader will try to find that much space, and then propose the write again. */
     sm->needed_bytes = total - sm->applied_charged;
     return ERR_NO_SPACE;
 }
@@ -243,13 +246,13 @@ static enum err check_result(struct statemachine *sm, size_t size, uint64_t over
     return check_charge_limit(sm, charge, overdraft) == OK ? OK : ERR_IDEMPOTENCY_FULL;
 }
 
-/* Checks, before a command runs, that there is space to store its result under its idempotency key.
- * Checking only afterwards could force a node to roll back the delete of a million keys.
+/* Checks that there is space to store a command's result under its idempotency key.  The check
+ * comes before the command runs, because a later refusal could mean rolling back the delete of a
+ * million keys.
  *
- * A stored result may exceed the limit on disk space by a margin.  Commands that change keys get a
- * larger margin (delete_overdraft), so that deletes work in a full store.  It is not known yet
- * whether this command will change keys, so this check uses the larger margin.  If the command
- * changes nothing, charges_end checks again with the smaller one. */
+ * Deletes must work in a full store.  So the result of a command that changes keys may exceed the
+ * limit on disk space by delete_overdraft().  This check assumes that the command will change keys.
+ * If it changes none, charges_end repeats the check with a smaller allowance. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes)
 {
     if (!idempotency_can_store(sm, value_bytes))

@@ -1,7 +1,7 @@
 /* configuration.c - keeps the Raft configuration as of the applied index, and the removed members.
  *
- * Both are stored in TABLE_META, so that snapshots include them.  This file owns five rows there.
- * The rows are text, so that operators can read them:
+ * This file owns five rows of TABLE_META.  Snapshots include that table.  The rows are text, so
+ * that operators can read them:
  *
  *     configuration           42 simple
  *                             0123456789abcdef voter,incarnation=5a0c6f1e2b3d4f59 localhost:9001
@@ -14,8 +14,8 @@
  * A configuration begins with the index of its log entry and its kind: "simple" or "joint", or
  * "bootstrapping" if no log entry holds it.  One line for each member follows.
  *
- * The timeline is a number that changes if the cluster is rebuilt from an empty store, and so
- * issues the same revision numbers again (statemachine_timeline).
+ * A cluster that is rebuilt from an empty store uses the same revision numbers again.  It gets a
+ * different `timeline`, so that clients can detect the rebuild (statemachine_timeline).
  *
  * A restore keeps the timeline and the cluster version, and removes the other rows. */
 #include "configuration.h"
@@ -95,9 +95,10 @@ static struct slice put_row(struct statemachine *sm, const char *row, raft_index
     return slice_of(text, (size_t)size);
 }
 
-/* Updates the checksum of the cluster configuration, which is part of the digest by which nodes
- * compare their states.  Only a configuration that came from a log entry counts.  For one that this
- * node set up locally at its start, the checksum is 0. */
+/* Updates the checksum of the cluster configuration.  The checksum goes into the digest by which
+ * nodes compare their states.  A new cluster starts with a configuration that is in no log entry
+ * (`configuration_index` is 0).  The checksum stays 0 until a log entry replaces that
+ * configuration. */
 static void update_checksum(struct statemachine *sm, struct slice row)
 {
     uint16_t version = sm->configuration.members.version;
@@ -247,8 +248,9 @@ enum err configuration_load(struct statemachine *sm)
     struct slice text;
     uint16_t version;
     enum err err = load_version(sm, &version);
-    /* Set the cluster version before reading the configuration row.  A state that was restored from
-     * a backup lacks that row, but must keep its cluster version. */
+    /* Set the cluster version now, because this function returns early if the configuration row is
+     * missing.  A state that was restored from a backup has no such row, but still needs its
+     * cluster version. */
     sm->configuration.members.version = version;
     if (err == OK)
         err = tables_get_id(&sm->mvcc.tables, ROW_TIMELINE, &sm->timeline);

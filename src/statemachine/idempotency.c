@@ -89,9 +89,9 @@ RB_GENERATE_INTERNAL(results_by_end, saved_result, by_end, compare_ends, OWN)
 
 /* ---- the clock by which stored results expire */
 
-/* Returns the time on the expiry clock as of `entry`.  The clock advances by the time from its own
- * stamp, `stamp_ms`, to the entry's stamp.  It does not advance if the term has changed, because
- * the two stamps may then come from different leaders' wall clocks. */
+/* Returns the value that the clock has at `entry`.  `clock->stamp_ms` is the time stamp of the
+ * entry that last updated the clock, so add the time between the two entries.  Add nothing if their
+ * terms differ, because the stamps may then come from different leaders' wall clocks. */
 static uint64_t time_at(const struct saved_results *all, const struct record *entry)
 {
     const struct idempotency_clock *clock = &all->clock;
@@ -106,11 +106,12 @@ static struct slice clock_row(const struct saved_results *all,
     return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
-/* Advances the replicated clock by which stored results expire to `now_ms`.  The clock is updated
- * when the term has changed, and otherwise at most once a second.
+/* Sets the expiry clock of the stored results to `now_ms`, and writes the clock to the replicated
+ * state.  Within one term, this happens at most once a second.
  *
- * The time between a term's last update and the next term's first update is never counted.  That is
- * harmless, because results are then only kept a little longer. */
+ * The clock stands still from its last update in one term until its first update in the next,
+ * because two leaders' time stamps cannot be compared.  That is harmless: results are only kept a
+ * little longer. */
 static void tick(struct statemachine *sm, const struct record *entry, uint64_t now_ms)
 {
     struct saved_results *all = sm->saved_results;
@@ -141,8 +142,10 @@ static struct idempotency_row row_of(const struct saved_result *saved_result)
     return row;
 }
 
-/* Returns true if `result` counts against the budget for results with much data.  The keys that a
- * revert lists are left out, so that a revert still works when pops have used up that budget. */
+/* Stored results have two memory budgets: one for results that return much data, and one for all
+ * others.  Returns true if `result` belongs to the first.  The list of keys that a revert returns
+ * does not count as data.  Otherwise other large results, such as popped queue items, could fill
+ * the first budget and block a revert. */
 static bool has_much_data(const struct command_result *result)
 {
     size_t bytes = 0;
@@ -215,11 +218,11 @@ static void drop(struct statemachine *sm, struct saved_result *saved_result)
 
 /* ---- before a command */
 
-/* Returns true if `stored_result` is too large for an entry of the class `cost`.
+/* `command` retries an earlier write, whose result is `stored_result`.  Returns true if that result
+ * is larger than a log entry with this `cost` may return.
  *
- * `command` retries an earlier write, and `stored_result` is that write's result.  A retry may be
- * small and still return a result of megabytes.  That is as expensive as the original request, so
- * the leader must propose the retry again through one of its queues for expensive writes. */
+ * A retry executes nothing, but returning megabytes is expensive in itself.  The leader must then
+ * propose the retry again as an expensive write, so that it is paced. */
 static bool is_too_large_for(enum write_cost cost, const struct command *command,
                              struct slice stored_result)
 {

@@ -14,13 +14,15 @@ struct statemachine;
 
 MUST_CHECK enum err idempotency_load(struct statemachine *sm);
 void idempotency_fini(struct statemachine *sm);
-/* Call before applying a command that carries an idempotency key, or that lists earlier idempotency
- * keys as no longer needed.  Returns true if the command must not run.  `result` then holds the
- * stored result of the command's first attempt, or an error. */
+/* Call before applying a command for which idempotency_is_given is true.  Returns true if the
+ * command must not run.  That happens if the command is a retry, and `result` then holds the stored
+ * result of the first attempt.  It also happens after an error, which `result` then reports. */
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
-/* Returns false if the current command has an idempotency key, and a result with `data_bytes` bytes
- * of keys and values cannot be stored because too many results with much data are stored. */
+/* Returns true if there is room to store the current command's result for retries.  The result has
+ * `data_bytes` bytes of keys and values.  Results with more than IDEMPOTENCY_SMALL_DATA_MAX such
+ * bytes have a budget of their own, and this function checks only that budget.  It always returns
+ * true for a smaller result, and for a command without an idempotency key. */
 bool idempotency_can_store(struct statemachine *sm, size_t data_bytes);
 /* Returns the total size of the rows, with their keys, that hold the results stored for retries. */
 uint64_t idempotency_stored_bytes(const struct statemachine *sm);

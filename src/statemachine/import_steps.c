@@ -245,10 +245,10 @@ static enum err check(const struct statemachine *sm, const struct import_step *s
     if ((adds || action == IMPORT_FINISH) &&
         statemachine_count_leases(sm, &(uint64_t){ 0 }) > LEASES_MAX)
         return ERR_TOO_LARGE;
-    /* Each imported change gets the next 32-bit sub-revision number, starting at FIRST_SUB (2^31).
-     * That leaves 2^31 numbers, so FIRST_SUB is also the limit for `subs_used`.  Refuse the step if
-     * it could reach that limit.  Each key may use two numbers: one to delete its old version, and
-     * one to store the new version. */
+    /* Refuse the step if it could run out of sub-revision numbers.  An import uses the numbers from
+     * FIRST_SUB (2^31) to 2^32 - 1.  Those are 2^31 numbers, so `subs_used` must stay below
+     * FIRST_SUB.  Each key may need two numbers: one to delete its old version, and one to store
+     * the new version. */
     enum { SUBS_PER_STEP_MAX = 2 * IMPORT_ITEMS_MAX };
     return sm->import.subs_used + SUBS_PER_STEP_MAX >= FIRST_SUB ? ERR_TOO_LARGE : OK;
 }

@@ -146,7 +146,8 @@ enum err statemachine_history(struct statemachine *sm, const struct history_quer
 
 enum err statemachine_read_lease(struct statemachine *sm, uint64_t id, struct lease *out)
 {
-    /* Reads already show the keys of an ending lease as gone, so the lease counts as absent. */
+    /* `ending_lease` is a lease that has ended, but whose keys are still being deleted.  Reads
+     * already treat those keys as gone, so report the lease as gone too. */
     return id == sm->mvcc.ending_lease ? ERR_NO_LEASE : end_read(sm, leases_read(sm, id, out));
 }
 

@@ -39,8 +39,8 @@ static const char AWAITED_ROW[] = "awaits_jump";
 /* Returns the revision that a cluster would have at `time_ms` if it had made REVISIONS_PER_MS
  * revisions in every millisecond since EPOCH_MS.  No real cluster is that fast.
  *
- * The cap only keeps the multiplication from overflowing.  A capped result is still above
- * JUMP_REVISION_MAX, so jump_target rejects it. */
+ * min_u64 keeps an absurdly late `time_ms` from overflowing the multiplication.  The return value
+ * is then still above JUMP_REVISION_MAX, so jump_target rejects it. */
 static uint64_t revision_clock(uint64_t time_ms)
 {
     return REVISIONS_PER_MS * min_u64(excess(time_ms, EPOCH_MS), JUMP_REVISION_MAX);
@@ -79,9 +79,9 @@ void jump_apply(struct statemachine *sm, uint64_t min_revision, uint64_t time_ms
     /* Clear the limit on how much may be written.  The limit was computed from the free disk space
      * of the old cluster, before the restore or recovery. */
     sm->charge_limit = CHARGE_LIMIT_UNSET;
-    /* The old cluster may have renewed a lease after this state was saved, and the lease's client
-     * still relies on that renewal.  So that no lease ends early, give each its full time to live
-     * again. */
+    /* Give every lease its full time to live again.  The old cluster may have renewed a lease after
+     * this state was saved.  This state lacks that renewal, so the lease would otherwise end
+     * earlier than its client expects. */
     leases_forget_silence(sm);
     sm->awaits_jump = false;
     sm->urgent = true;
@@ -114,9 +114,13 @@ static enum err reopen_revision(struct mvcc *mvcc)
     return OK;
 }
 
-/* Does one step of the way back to an earlier revision.  The changes of an unfinished log entry may
- * need the own leases that have lost their key, so those changes are rolled back first.  The
- * remaining unused leases are removed before any finished revision is reopened. */
+/* Does one step of rolling the state back to an earlier revision.  The steps come in this order:
+ *
+ *   1. Undo the changes of a partly applied log entry, if there is one.
+ *   2. Remove the unused leases.  A key with a time to live has a lease of its own, which
+ *      becomes unused when the key is deleted.  This must come after step 1, because undoing
+ *      a delete needs the key's lease again.
+ *   3. Mark the latest revision as unfinished, and undo its changes.  Repeat for each revision. */
 static enum err step_back(struct statemachine *sm, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;

@@ -255,13 +255,13 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
         err = loaders[i](sm);
     sm->durable_charges = charges_now(sm);
     tables_end_read(&sm->mvcc.tables);
-    /* `sm->meta_digest` now holds the stored checksum of the counters and the configuration.
-     * Recompute it, so that it describes the values that were really loaded.  In two cases the
-     * stored checksum must stay:
-     *   - The state was flushed in the middle of a log entry.  The counters then include part of
-     *     that entry, but the checksum must cover only complete entries.
-     *   - The state was just restored from a backup.  The restored state has no configuration, but
-     *     its digest must still equal the backup's. */
+    /* `sm->meta_digest` is the checksum of the counters and the configuration.  So far it is only
+     * the number that was stored on disk.  Recompute it, so that the digest reflects the values
+     * that this node has really loaded.  Keep the stored number in two cases:
+     *   - The state was flushed in the middle of a log entry (`unfinished_changes`).  The counters
+     *     include part of that entry, but the checksum must cover only complete entries.
+     *   - The state was just restored from a backup (`is_restored`).  The restore has removed the
+     *     configuration, but the digest must still equal the backup's. */
     bool is_restored = sm->configuration_index == 0 && sm->applied != 0;
     if (sm->mvcc.unfinished_changes == 0 && !is_restored)
         sm->meta_digest = meta_digest_of(sm);

@@ -35,14 +35,16 @@
 
 #include <endian.h>
 
-/* The gets and lists of one log entry may normally return at most this many bytes.  A get that
- * would exceed the limit returns only a revision.  The node that received the client's request then
- * reads the value at that revision.  If the request does not allow this separate read, the leader
- * must propose the entry again, in a cost class that permits larger results. */
+/* The most bytes that the gets and lists of an ordinary (NOT_EXPENSIVE) log entry may return in
+ * total.  A read that would exceed this limit is handled in one of two ways:
+ *   - A get that is marked `deferrable` returns a position in the history instead of the value.
+ *     The node that received the client's request then reads the value at that position.
+ *   - Otherwise the entry changes nothing.  The leader proposes it again as an expensive write
+ *     (enum write_cost), which may return more. */
 enum { INLINE_BYTES_MAX = 64 * 1024 };
 
-/* Returns how many bytes an entry of the class `cost` may return before it needs a higher class, or
- * 0 if there is no higher class for results. */
+/* Returns how many bytes a log entry of the class `cost` may return, or 0 if that class sets no
+ * limit.  An entry that must return more needs a more expensive class. */
 static inline size_t returned_bytes_max(enum write_cost cost)
 {
     if (cost == NOT_EXPENSIVE)
@@ -173,14 +175,14 @@ struct statemachine {
     /* A copy of the command's idempotency fields.  The slices in it point into the log entry. */
     struct idempotency idempotency;
     uint64_t idempotency_owner;
-    /* A retry of an already applied command gets the stored result of the first attempt, and
-     * `results` then points into that stored result.  This reference keeps the stored result from
-     * being freed.  It is NULL if the current entry is not a retry. */
+    /* If the current entry is a retry of a command that was already applied, this holds a reference
+     * to the stored result of the first attempt.  Otherwise it is NULL.  The reference is needed
+     * because the slices in `results` point into the stored result. */
     struct blob *replayed;
     struct kv_op ops[PROGRAM_OPS_MAX];
-    /* The buffer for the results of the entry.  A transaction does not use this buffer when it
-     * runs, because `run` has its own.  But if the entry is a retry of any command, even of a
-     * transaction, the stored results of the first attempt are decoded into this buffer. */
+    /* The buffer for the results of the current entry, unless the entry runs a transaction.  A
+     * running transaction keeps its results in `run`.  Results that were stored for retries are
+     * always decoded into this buffer, even those of a transaction. */
     struct kv_result results[PROGRAM_OPS_MAX];
 };
 

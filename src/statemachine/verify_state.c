@@ -3,15 +3,18 @@
  * Nodes also compare digests (checksums) of their states.  But a digest is updated as entries are
  * applied, so it cannot show that the store still holds what was applied.  This check can.
  *
- * The changes of each key must form one chain.  The key's row in TABLE_KEYS (or TABLE_DELETED)
- * links to the latest change, and each change links to the previous one.  Following the links would
- * read the file in random order, so the check uses a sum instead:
+ * The changes of each key must form one chain of links, which starts at the key's row in TABLE_KEYS
+ * (or TABLE_DELETED):
  *
- *   - For each change, it adds a checksum of the change's key, revision and sub-revision.
- *   - For each link, it subtracts that checksum for the change that the link points to.
+ *     the key's row -> latest change -> previous change -> ...
  *
- * If the sum ends at 0, exactly one link points to each change.  That proves that each key has one
- * ordered chain, because links only lead backward, and each key has only one starting row. */
+ * Links only lead backward, and each key has only one row.  So the chains are intact if exactly one
+ * link points to each change.
+ *
+ * Following the links would read the file in random order, so the check keeps a sum instead.  Each
+ * change is identified by a checksum of its key, revision and sub-revision.  The check adds that
+ * checksum when it reads the change, and subtracts it when it reads a link to the change.  The sum
+ * must end at 0. */
 #include "auth/auth_store.h"
 #include "lease/lease_store.h"
 #include "mvcc/mvcc.h"
@@ -66,8 +69,8 @@ bool statemachine_row_decodes(enum state_table table, struct slice key, struct s
     }
 }
 
-/* Records that TABLE_LEASE_KEYS must have a row that binds `key` to `lease`.  Returns ERR_CORRUPT
- * if the lease does not exist, because a lease is removed only after its last key. */
+/* Records that TABLE_LEASE_KEYS must have a row that binds `key` to `lease`.  A lease always
+ * outlives its keys, so this returns ERR_CORRUPT if the lease is missing. */
 static enum err expect_binding(struct check *check, uint64_t lease, struct slice key)
 {
     unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
@@ -83,13 +86,13 @@ static enum err expect_binding(struct check *check, uint64_t lease, struct slice
 
 /* Returns the checksum that identifies the put or delete of `key` at `at` in the history.
  *
- * Exactly one link must point to each change, either from the key's next change or from the index
- * of keys.  check->links adds this checksum for the change and subtracts it for the link, so the
- * sum must end at 0.
+ * Each change must be pointed to exactly once: by the key's next change, or else by the key's row
+ * in the index.  To verify that, this checksum is added to check->links for the change, and
+ * subtracted for each pointer to the change.  The sum must end at 0.
  *
- * Deletes at or before the revision mvcc.horizon are left out of the sum: the function returns 0
- * for them.  Compaction may have removed such a delete and left the link to it.  That is no error,
- * because no read follows the link. */
+ * Compaction may remove a delete at or before the revision mvcc.horizon, and leave the pointer to
+ * it dangling.  No read follows such a pointer, so it must not upset the sum.  The function
+ * therefore returns 0 for those deletes. */
 static uint64_t target_checksum(const struct check *check, struct slice key, struct kv_position at,
                                 bool is_put)
 {
@@ -160,14 +163,14 @@ static enum err check_shortcut(void *arg, struct slice key, struct slice row)
     return OK;
 }
 
-/* Exactly one link must point to each change: from the key's next change, or from the key's index
- * row if the change is the latest.  To verify that, `check->links` gains a checksum for each
- * change, and loses the same checksum for each link to the change.  So the sum must end at 0.  This
- * function adds the checksum for `change`, and subtracts the one for the previous change, to which
- * `change` links.
+/* The changes of a key form a chain: the key's index row links to the latest change, and each
+ * change links to the one before.  Exactly one link must point to each change.  To verify that, we
+ * add a checksum to `check->links` for each change, and subtract the same checksum for each link to
+ * that change.  The sum must end at 0.
  *
- * If `change` is at or before the revision `mvcc->horizon`, compaction may have deleted the
- * previous change.  The subtraction is then done only if the previous change still exists. */
+ * This function adds for `change` itself, and subtracts for its link to the previous change.  If
+ * `change` is at or before the revision `mvcc->horizon`, compaction may have deleted the previous
+ * change.  A link to a change that compaction has deleted is not counted. */
 static enum err check_link(struct check *check, const struct change_row *change)
 {
     unsigned char buf[VERSION_KEY_MAX];

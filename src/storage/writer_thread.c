@@ -40,9 +40,9 @@ static void write_some(struct writer *writer, struct job_list *jobs)
     writer->work(writer->arg, jobs, &done);
     bool lacks_space = STAILQ_EMPTY(&done);
     if (lacks_space && job_queue_wait(&writer->submitted, QUEUE_CLOSED, RETRY_US, jobs) != 0) {
-        /* The writer is closing, so give up on the jobs that lack space.  Putting them on `done`
-         * does not report them as written: the event loop is waiting in writer_close, which returns
-         * them as leftovers. */
+        /* The writer is closing, so give up on the jobs that lack space.  They go on `done`
+         * although they were not written.  The event loop cannot mistake them for finished jobs: it
+         * is blocked in writer_close, which returns all remaining jobs, written or not. */
         STAILQ_CONCAT(&done, jobs);
     }
     job_queue_add_all(&writer->completed, &done);

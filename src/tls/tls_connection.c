@@ -8,8 +8,8 @@
  *     that it spends on handshakes.
  *   - They can report the end of the input before they have delivered its last bytes.
  *
- * To avoid the last two problems, libevent only writes on accepted connections.  The server does
- * the reading itself, with tls_read.
+ * To avoid the last two problems, the server does not let libevent read from the connections that
+ * it accepts.  It reads them itself, with tls_read, and leaves only the writing to libevent.
  *
  * Never set a read watermark on these bufferevents.  libevent would overlook input that OpenSSL has
  * already buffered, and the connection would hang. */

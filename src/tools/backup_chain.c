@@ -112,8 +112,10 @@ __attribute__((format(printf, 3, 4))) static void fail(struct chain_reader *read
     reader->is_stopped = true;
 }
 
-/* Reads a whole file into a new blob.  Returns 0 or an errno.  The file is not mapped, because a
- * writer that starts after a crash shortens the open file. */
+/* Reads a whole file into a new blob.  Returns 0 or an errno.
+ *
+ * Do not use mmap here.  A backup process that restarts after a crash truncates the file that it
+ * was writing.  If we had that file mapped, reading past its new end would raise SIGBUS. */
 static int load_file(const char *folder, const char *name, struct blob **out)
 {
     char path[SUMS_PATH_MAX + FILE_NAME_MAX];
@@ -153,8 +155,9 @@ static void extend(struct chain_reader *reader, const struct entry_block *block,
         extent->begin_ms = max_u64(extent->begin_ms, block->time_ms);
     }
     while (entry_block_next(&rest, &entry)) {
-        /* Roles and leases change without a revision.  So the full backup has the state at the time
-         * of its last entry, which can be later than its last revision. */
+        /* `begin_ms`, the earliest time that can be restored, must not be before the last log entry
+         * in the full backup.  It starts as the time of the backup's last revision, which can be
+         * too early: an entry that changes only a role or a lease creates no revision. */
         if (entry.index == reader->backup->index)
             extent->begin_ms = max_u64(extent->begin_ms, entry.time_ms);
         extent->end_ms = entry.time_ms;
@@ -214,15 +217,19 @@ static void read_blocks(struct chain_reader *reader, const struct chain_file *fi
     extent->torn_bytes = file->last == 0 ? rest.size : 0;
 }
 
-/* Reads the files that begin at the index `from` or later.  Returns the first index of an open file
- * that has vanished since the folder was listed, or 0.  The writer has then finished that file. */
+/* Reads the files that begin at the log index `from` or later.  Normally returns 0.
+ *
+ * A running backup may finish the file N.open, and so rename it, after `files` was listed.  The
+ * function then returns N.  The caller must list the folder again, and continue from N. */
 static raft_index read_files(struct chain_reader *reader, const struct chain_file *files, size_t n,
                              raft_index from)
 {
     struct log_place *end = &reader->extent->end;
     for (size_t i = 0; i < n && !reader->is_stopped; i++) {
         const struct chain_file *file = &files[i];
-        /* A copy of the folder may still have the open file from which a finished one was made. */
+        /* The writer appends to FIRST.open, and later renames that file to FIRST-LAST.entries.  If
+         * the folder was copied both before and after the renaming, the copy can have both files.
+         * Skip the .open file then.  It has `last` == 0, and sorts right after the renamed file. */
         bool is_outdated = file->last == 0 && i > 0 && files[i - 1].first == file->first;
         if (file->first < from || is_outdated)
             continue;
@@ -318,7 +325,9 @@ static void close_file(struct chain_writer *writer)
     writer->fd = -1;
 }
 
-/* Opens or creates the open file, and removes anything that follows its intact blocks. */
+/* Opens the file to which blocks are appended (<first index>.open), and creates it if necessary.  A
+ * crash or a failed write may have left a partial block at its end, so the file is truncated to its
+ * intact blocks.  Returns 0 or an errno value. */
 static int open_file(struct chain_writer *writer)
 {
     if (writer->fd >= 0)
@@ -334,8 +343,9 @@ static int open_file(struct chain_writer *writer)
     return code;
 }
 
-/* The next open file is created at once.  So an intact chain always ends with an open file, and a
- * reader can notice that the last files are missing. */
+/* Finishes the file N.open by renaming it, and at once creates the next .open file.  An intact
+ * backup therefore always ends with an .open file.  If a reader finds none, it knows that files are
+ * missing at the end. */
 int chain_writer_finish_file(struct chain_writer *writer)
 {
     int code = open_file(writer);
@@ -371,8 +381,9 @@ int chain_writer_append(struct chain_writer *writer, struct slice bytes, raft_in
                       fdatasync(writer->fd) == 0;
     code = is_written ? check_linked(writer->fd) : errno;
     if (code != 0) {
-        /* After a failed flush, the kernel may have dropped the block.  So the next attempt must
-         * not only flush again: it reopens the file, cuts the block off, and writes it anew. */
+        /* After a failed flush, the kernel may have dropped the block's data, so a second flush
+         * could succeed without saving it.  Close the file instead.  The next attempt then reopens
+         * the file, cuts the block off, and writes the block again. */
         close_file(writer);
         return code;
     }

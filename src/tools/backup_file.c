@@ -244,9 +244,9 @@ static enum err take_position(void *arg, const struct stream_row *row)
 bool backup_file_read_position(const char *path, struct backup_position *out)
 {
     struct row_decoder decoder = { .take = take_position, .arg = out };
-    /* A backup file may end with a SHA-256 after its rows, and the decoder would reject those
-     * bytes.  The rows' total length is a multiple of ROW_STREAM_ALIGNMENT.  So reads of that size
-     * end exactly at the end of the rows, before the SHA-256. */
+    /* Read only ROW_STREAM_ALIGNMENT bytes at a time.  The rows' total length is a multiple of that
+     * size, so no read goes past their end.  A larger read could include the SHA-256 that may
+     * follow the rows, and the decoder would reject those bytes. */
     unsigned char bytes[ROW_STREAM_ALIGNMENT];
     enum err err = OK;
     /* A state that was never written to has no `revision` row, and is at revision 1. */
@@ -286,8 +286,8 @@ enum err backup_file_revision(struct backup_file *backup, const char *at, uint64
     enum err err = statemachine_resolve(backup->sm, when, clock_wall_ms(), &found);
     *revision = found.revision;
     const char *latest = MOMENT_TEXT(backup->latest);
-    /* Warn if --at names a time after the backup's last change.  The cluster may or may not have
-     * made more changes between the two times.  The backup cannot show that, so this is not an
+    /* Warn if --at names a time after the backup's last change.  The backup lacks any changes that
+     * the cluster made from then until --at.  But there may have been none, so this is not an
      * error. */
     if (err == OK && (when.kind == WHEN_TIME || when.kind == WHEN_AGE) &&
         found.revision == backup->latest.revision)

@@ -21,7 +21,9 @@
 #define NAME_PATTERN                                                                               \
     "holdfast-[0-9][0-9]" DIGITS3 DIGITS3 "T" DIGITS3 DIGITS3 "." DIGITS3 "Z.backup"
 #define ENTRIES_SUFFIX ".log"
-/* This empty file is in a folder of entries while the full backup is being downloaded. */
+/* A continuous backup consists of a file NAME and a folder NAME.log with log entries.  The folder
+ * is created before the file is downloaded.  Until the download is complete, the folder contains
+ * this empty marker file. */
 #define UNFINISHED_MARK ENTRIES_SUFFIX "/UNFINISHED"
 
 int backup_folder_new_name(uint64_t now_ms, char out[BACKUP_NAME_MAX])
@@ -96,8 +98,9 @@ static bool has_entries(const char *folder, const char *name)
     return is_found;
 }
 
-/* Fills *out, and returns true if `entry` stands for a backup.  A folder of entries does so only if
- * its full backup is lost, so that no backup is listed twice. */
+/* Fills *out, and returns true if the directory entry `entry` should be listed as a backup.  A
+ * backup can have two directory entries: the file with the full backup, and a folder with later log
+ * entries.  To avoid listing the backup twice, the folder counts only if the file is lost. */
 static bool describe(const char *folder, const struct dirent *entry, struct stored_backup *out)
 {
     char path[SUMS_PATH_MAX];
@@ -164,7 +167,8 @@ int backup_folder_confirm_entries(const char *folder, const char *name)
     return remove_file(folder, name, UNFINISHED_MARK);
 }
 
-/* The newest file is deleted first, so that a crash leaves a shorter chain without a gap. */
+/* A backup's log entries are spread over several files.  Delete the newest file first, so that
+ * after a crash the remaining entries still follow the backup without a gap. */
 int backup_folder_remove_entries(const char *folder, const char *name)
 {
     char path[SUMS_PATH_MAX];
@@ -188,7 +192,8 @@ int backup_folder_remove_entries(const char *folder, const char *name)
     return code == 0 && rmdir(path) != 0 && errno != ENOTEMPTY ? errno : code;
 }
 
-/* The main file is deleted last, so that a crash cannot leave the others behind without it. */
+/* The backup file is deleted last.  Otherwise a crash could leave log entries or a checksum file
+ * that belong to no backup. */
 int backup_folder_remove(const char *folder, const char *name)
 {
     int code = backup_folder_remove_entries(folder, name);
@@ -203,8 +208,10 @@ void backup_folder_print_files(FILE *out, const char *folder, const char *name)
     fprintf(out, "/%s*", name);
 }
 
-/* Matches the files that an interrupted backup may leave: a partial download, the temporary file in
- * which file_write_whole prepares the checksum file, or a folder of entries. */
+/* Matches what an interrupted backup may leave behind: a partial download, a temporary checksum
+ * file (from file_write_whole), or the folder in which a continuous backup stores log entries.
+ * Every such folder matches, even that of a complete backup.  remove_unfinished decides which
+ * folders to keep. */
 static int is_unfinished(const struct dirent *entry)
 {
     return fnmatch(NAME_PATTERN ".part", entry->d_name, 0) == 0 ||

@@ -1,8 +1,9 @@
-/* backup_replay.c - applies a chain's log entries to a copy of its full backup.
+/* backup_replay.c - replays a continuous backup: applies the saved log entries to a copy of the
+ * full backup that they follow.
  *
  * The state machine is deterministic, so the copy goes through exactly the states that the cluster
- * had.  Most blocks carry the digest that the cluster's state had after their last entry, and the
- * replay compares its own digest with each of those. */
+ * had.  The entries are saved in blocks, and most blocks record the digest of the cluster's state
+ * after their last entry.  The replay checks the copy against each of those digests. */
 #include "state_flush.h"
 
 #include <holdfast/backup_chain.h>
@@ -35,8 +36,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* The replay deletes compacted history once this much has collected, so that the copy does not need
- * much more disk space than the cluster's nodes did. */
+/* The replay deletes the compacted key versions whenever they add up to this many bytes.  Otherwise
+ * the replayed state could need far more disk space than it did on the cluster's nodes. */
 enum { SWEEP_BYTES = 32 * 1024 * 1024 };
 
 struct replay {
@@ -45,9 +46,12 @@ struct replay {
     struct statemachine *sm;
     enum err err;
     bool has_arrived; /* True once the state is that of the wanted moment. */
-    /* The last moment at which the digests matched, and whether they have differed since.  Only the
-     * last comparison counts: a wrong replay stays wrong, whereas a wrong digest that one damaged
-     * node has sent is followed by correct ones from other nodes. */
+    /* After a block of entries, the replay compares its state's digest (checksum) with the
+     * cluster's digest, which is stored in the block.  `confirmed` is the last point at which the
+     * two matched.  `differs` is true if the latest comparison failed.
+     *
+     * A later match clears `differs`.  A replay that has gone wrong would never match again, so the
+     * mismatch must have been a wrong digest from a damaged node. */
     struct moment confirmed;
     bool differs;
 };

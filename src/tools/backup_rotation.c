@@ -13,11 +13,13 @@ enum backup_fate backup_rotation_compare(struct backup_position old, struct back
     return old.revision > newest.revision ? BACKUP_LATER_REVISION : BACKUP_EXPIRED;
 }
 
-/* A backup's name contains the time at which it was made, so the backup just made, `newest`, should
- * sort last.  If other names sort after it, the clock was wrong either then or now, and we cannot
- * tell which backups are really the most recent.  With a single count, backups dated in the future
- * could push out all the recent ones.  So the limit `keep` applies separately to the backups that
- * sort before `newest` and to those that sort after it. */
+/* Backups are ordered by name, and a name contains the time of the backup.  Suppose that a wrong
+ * clock has dated some backups in the future.  If we simply kept the last `keep` names, we would
+ * keep those backups and delete the really recent ones.
+ *
+ * We cannot tell whether the clock was wrong then or is wrong now.  So we apply the limit `keep`
+ * separately to two groups: the names before that of the backup just made (`newest`), and the names
+ * after it. */
 void backup_rotation_decide(const struct stored_backup *backups, size_t n,
                             const struct stored_backup *newest, uint64_t keep,
                             enum backup_fate *fates)

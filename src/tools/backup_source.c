@@ -1,9 +1,13 @@
-/* backup_source.c - chooses the backup in a folder from which a moment is restored.
+/* backup_source.c - chooses which backup in a folder to restore for a given moment (a time or a
+ * revision).
  *
- * The search goes from the newest chain to the oldest, and stops at the first intact chain that
- * begins before the moment.  If that chain ends too early, the history of the next full backup is
- * the last resort.  A moment is never silently replaced by an earlier one: if a file is missing or
- * damaged, the error names the file and the last moment that can be restored. */
+ * A chain is a full backup plus the log entries that follow it.  The search goes from the newest
+ * chain to the oldest, and stops at the first intact chain that begins before the moment.  That
+ * chain may end before the moment.  The last resort is then the first full backup made after the
+ * moment, which may still hold the old versions of the keys.
+ *
+ * The search never silently settles for an earlier moment.  If a file is missing or damaged, the
+ * error names the file and the last moment that can be restored. */
 #include <holdfast/backup_source.h>
 
 #include <holdfast/arithmetic.h>
@@ -27,10 +31,13 @@ struct search {
     uint64_t timeline; /* The timeline of the newest readable backup. */
     /* The oldest backup that begins after the moment, or NULL. */
     const struct stored_backup *later;
-    /* Where the newest chain that begins before the moment ends, if `last.revision` is not 0. */
+    /* The search may find a chain (a full backup plus the log entries after it) that ends before
+     * the point to be restored.  `last` is the end of that chain.  `last.revision` is 0 if the
+     * search has found no such chain. */
     struct moment last;
     uint64_t last_timeline, last_ms; /* That chain's timeline, and the time at which it ends. */
-    /* The first fault that was met on the way to the moment, and its error.  Empty if none was. */
+    /* The message and the error code for the first damaged or unreadable backup that the search has
+     * found.  They are "" and OK if it has found none. */
     char fault[BACKUP_MESSAGE_MAX];
     enum err err;
 };
@@ -87,8 +94,11 @@ static bool is_before(struct when when, uint64_t revision, uint64_t time_ms)
            (when.kind == WHEN_TIME && when.value < time_ms);
 }
 
-/* Returns true if a chain that begins before the moment also reaches it.  The intact end of the
- * folder stands for all later times, because nothing later is known. */
+/* Returns true if a chain (a full backup plus the log entries after it) extends to `when`, the
+ * point to be restored.  The caller has checked that the chain does not begin after `when`.
+ *
+ * `is_intact_end` is true if this is the newest chain and it is undamaged.  No backup has later
+ * data, so that chain is accepted for "now", and for any time after its end. */
 static bool reaches(struct when when, const struct chain_extent *extent, bool is_intact_end)
 {
     if (when.kind == WHEN_REVISION)
@@ -96,7 +106,9 @@ static bool reaches(struct when when, const struct chain_extent *extent, bool is
     return is_intact_end || (when.kind == WHEN_TIME && when.value <= extent->end_ms);
 }
 
-/* The end of the chosen chain stands for a later moment.  Says why that end may be too early. */
+/* Warns that the backup may lack the latest changes, and says why.  Call when the user has asked
+ * for the present state, or for a time after the backup's end, and so gets the state at that end
+ * instead. */
 static void warn_of_end(const struct search *search, const struct chain_extent *extent)
 {
     const struct backup_source *source = search->source;
@@ -135,8 +147,9 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
         chain_read(source->folder, backup, NULL, NULL, &extent);
     if (extent.newest.revision > source->newest.revision)
         source->newest = extent.newest;
-    /* The backup of a store that was never written to has no time.  Such a backup must not stand
-     * for all times, because an older backup may have the data that the cluster has lost. */
+    /* The backup of a store that was never written to has the time 0, so it would seem to begin
+     * before any requested time.  But the cluster may have lost its disks and started again empty,
+     * and an older backup may hold the data for that time.  So skip the undated backup. */
     bool is_undated = when.kind == WHEN_TIME && !begins_later && extent.begin_ms == 0;
     if (begins_later || is_undated || is_before(when, 0, extent.begin_ms)) {
         if (!is_undated || search->later == NULL)
@@ -170,8 +183,10 @@ static bool try_history(struct search *search)
     if (later == NULL || !open_backup(search, later) ||
         backup_file_revision(&source->file, search->at, &source->revision) != OK)
         return false;
-    /* The history of a cluster that has started empty shows an empty store, revision 1, at all
-     * earlier times.  That must not replace the data of another timeline, or of a damaged chain. */
+    /* Revision 1 is the empty store.  A cluster that lost its disks and started again empty reports
+     * revision 1 for every time before that start, although it had data then.  So do not restore an
+     * empty store if the folder suggests such data: an older backup is from another timeline, or
+     * the search has met a damaged file. */
     bool follows_other_timeline =
         search->last.revision != 0 && search->last_timeline != later->position.timeline;
     if (source->revision == 1 && (follows_other_timeline || search->err != OK))
@@ -222,9 +237,10 @@ static bool is_newest_of_timeline(const struct search *search, size_t i)
     return true;
 }
 
-/* A cluster that has lost all its disks may have started again empty, even several times, and have
- * been backed up like that.  The newest moment is then probably not the one that the operator
- * wants, so name the end of each other timeline that has any writes. */
+/* Warns if the folder also has backups from another history of revisions (another `timeline`).
+ * Suppose that a cluster loses all its disks and starts again empty, while the backups go on.  The
+ * newest backup then lacks the lost data, and the operator probably wants an older one.  So for
+ * each other timeline that has any writes, print the --at value that restores its last state. */
 static void warn_of_other_timelines(const struct search *search)
 {
     for (size_t i = 0; i < search->n; i++) {
@@ -243,8 +259,10 @@ static void warn_of_other_timelines(const struct search *search)
     }
 }
 
-/* The list prefers a higher revision to a later name.  That is right if a clock was wrong.  If the
- * nodes were put back to old copies of their disks, the operator may want the other backup. */
+/* Warns if the backup with the highest revision, which counts as the newest, is not the one with
+ * the latest date in its name.  A wrong clock can cause that, and our choice is then right.  But
+ * the cause may also be that the nodes were reset to old copies of their disks.  The operator may
+ * then want the backup with the latest date. */
 static void warn_of_later_name(const struct search *search)
 {
     const struct stored_backup *first = search->backups, *latest = first;

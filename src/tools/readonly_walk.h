@@ -24,8 +24,8 @@ struct walk {
     void (*after_txn)(void *arg);
 };
 
-/* Receives one log entry, and returns false to end the scan.  `expected` is the index that the
- * entry should have, so a higher index means that entries are missing.  `term` is the term of the
+/* Receives one log entry, and returns false to end the scan.  `entry->index` normally equals
+ * `expected`.  If it is higher, the log has a gap before this entry.  `term` is the term of the
  * previous entry, or 0 if that is not known. */
 typedef bool walk_entry_fn(void *arg, const struct readonly_entry *entry, raft_index expected,
                            raft_term term);

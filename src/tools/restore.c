@@ -54,8 +54,9 @@ struct restore {
     struct restore_point point;
     uint64_t keys;         /* The number of keys at the restored revision. */
     uint64_t unknown_ttls; /* How many of those keys had a time to live that is no longer known. */
-    /* The state machines that replay entries, and that edit the state.  The state store may still
-     * hold a batch of their changes, so close the store before freeing them. */
+    /* `replayed` is the state machine that replays the backup's log entries.  `sm` is the one that
+     * then undoes the revisions after `point`.  Close a state machine's store before freeing the
+     * state machine, because the store may still hold a batch of its changes. */
     struct statemachine *replayed, *sm;
 };
 
@@ -70,7 +71,8 @@ static uint64_t checksum_of(uint64_t seed, uint64_t a, uint64_t b, uint64_t c)
     return checksum(seed, slice_of(bytes, sizeof bytes));
 }
 
-/* Completes the restore point and the node's identity.  `sm` has the state before any rollback. */
+/* Computes the restored cluster's id and lineage, and fills in the revisions in restore->point.
+ * `sm` must be the backup's state, not yet rolled back to the revision that the user asked for. */
 static void choose_identity(struct restore *restore, const struct statemachine *sm)
 {
     const struct backup_source *source = restore->source;
@@ -80,8 +82,11 @@ static void choose_identity(struct restore *restore, const struct statemachine *
     point->latest = source->newest;
     identity->lineage = lineage_next((struct lineage){ .origin = source->file.origin },
                                      point->latest.time_ms, clock_wall_ms());
-    /* From a folder, the data also depends on the replayed entries.  The folder's newest revision
-     * counts too, because the new cluster's first revision is computed from it. */
+    /* `of_data` goes into the new cluster's id, so that restores of different data get different
+     * ids.  For a single backup file, the file's checksum identifies the data.  A restore from a
+     * folder may also replay log entries, so add the applied index and the digest of the resulting
+     * state.  Add the folder's newest revision too, because the new cluster's first revision is
+     * computed from it. */
     uint64_t of_data = source->file.info.checksum;
     if (source->folder != NULL)
         of_data = checksum_of(of_data, statemachine_applied(sm), statemachine_digest(sm),
@@ -127,8 +132,9 @@ static bool has_reserves(const struct statemachine *sm, struct state_store *stat
         SIZE_TEXT(needed_bytes));
 }
 
-/* Counts the keys of the restored revision whose lease has ended since.  Call this before the
- * rollback, which gives those keys new leases. */
+/* Counts the keys that existed at the revision being restored, and whose lease ended after that
+ * revision.  The time to live of such a key is unknown.  Call this before statemachine_restore,
+ * which gives those keys new leases. */
 static enum err count_unknown_ttls(struct restore *restore)
 {
     const struct kv_position view = kv_view_at(restore->point.revision);
@@ -191,8 +197,9 @@ static void print_steps_for_members(const struct restore *restore)
     bool is_folder = restore->source->folder != NULL;
     printf("Restore the same %s for each of these nodes",
            is_folder ? "directory, while no backup adds to it," : "file");
-    /* A replay to a time may include changes of roles and leases after the last revision.  So the
-     * other nodes need the same --at, and not that revision. */
+    /* All nodes must restore exactly the same state.  For a backup directory, print the user's own
+     * --at, and not the revision that it led to.  Roles and leases can change without a new
+     * revision, so restoring to a time can include more changes than restoring to that revision. */
     if (is_folder && restore->at != NULL)
         printf(", with --at=%s", restore->at);
     else if (!is_folder && point->revision < point->latest.revision)
@@ -296,8 +303,8 @@ static bool is_age(const char *at)
     return at != NULL && when_parse(slice_text(at), &when, why) && when.kind == WHEN_AGE;
 }
 
-/* Finds and verifies the backup that has the moment to restore.  Returns EXIT_STATUS_OK, or prints
- * an error and returns the exit status. */
+/* Finds and verifies the backup that covers the point in time given by --at, or the newest point if
+ * there is no --at.  Returns EXIT_STATUS_OK, or prints an error and returns the exit status. */
 static int open_backup(const char *path, struct restore *restore)
 {
     struct backup_source *source = restore->source;

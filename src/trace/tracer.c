@@ -141,8 +141,7 @@ static size_t discard(char *data, size_t size, size_t n, void *arg)
     return size * n;
 }
 
-/* libcurl calls this regularly during a transfer, and aborts the transfer if the result is not
- * 0. */
+/* libcurl calls this regularly during a transfer.  A nonzero return value aborts the transfer. */
 static int is_out_of_time(void *arg, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
 {
     struct tracer *tracer = arg;

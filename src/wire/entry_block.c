@@ -51,7 +51,9 @@ struct blob *entry_block_encode(const struct entry_block *block)
     return blob;
 }
 
-/* Verifies the parts that all versions of a block share, and sets *size to the block's size. */
+/* Verifies a block's magic, size and checksum, which have the same layout in all versions of the
+ * format.  Sets *size to the block's size.  Returns ERR_FOREIGN if the block is intact but has
+ * another version. */
 static enum err check_frame(struct slice bytes, uint64_t *size)
 {
     struct reader reader = reader_of(bytes);

@@ -32,8 +32,8 @@
  * short, a batch is limited to RANGE_PAGE_BYTES. */
 enum { BATCH_BYTES = 4 * 1024 * 1024 };
 
-/* Sorting that misses its deadline is not reported as a timeout, because etcd's clients would retry
- * after a timeout and repeat the expensive work. */
+/* The error for a sort that misses its deadline.  It is RESOURCE_EXHAUSTED and not a timeout,
+ * because etcd's clients retry after a timeout, and would repeat the expensive sort. */
 static const struct rpc_error SORT_TOO_SLOW = {
     .code = GRPC_RESOURCE_EXHAUSTED,
     .text = "sorting takes too long; use a smaller limit or range, or sort by key"
@@ -417,13 +417,13 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
             sorter_add(&range->sorter, &item);
 }
 
-/* Counts the items that the sorter has collected against the client's share of memory.  Returns
- * false if the call must fail for lack of memory.
+/* Counts the sorter's items against the client's share of memory.  If they exceed the share,
+ * shrinks the sorter to one page of items.  A later scan of the range finds the dropped items
+ * again.
  *
- * If the items exceed that share, the sorter keeps only one page of them, and a later scan finds
- * the rest.  If even that is too much, the call fails while it is still measuring the response.
- * After measuring, the response has begun, so the call may exceed the share as long as it holds at
- * most two pages. */
+ * Returns false if the call must fail because it still exceeds the share.  There is one exception.
+ * Once `range->measured` is set, the response has begun, and failing would cut it off.  The call
+ * may then hold up to two pages, regardless of the share. */
 static bool may_keep_batch(struct call *call, struct range_read *range)
 {
     if (update_reservation(call, range))

@@ -35,8 +35,9 @@ struct range_read {
      * favour of `keys`. */
     const Etcd__RangeRequest *request;
     struct key_range keys;
-    /* The fixed point in the history at which all pages are read (kv.h).  If the caller leaves it
-     * zero, the first read sets it to the request's revision, or else to the latest revision. */
+    /* The point in the history (kv.h) at which the whole range is read, even if that takes several
+     * reads.  The caller may leave it zero.  The first read then sets it to the request's revision,
+     * or to the latest revision if the request names none. */
     struct kv_position view;
 
     /* ---- The results of measuring */

@@ -23,11 +23,12 @@
 
 struct response_part;
 
-/* Starts a response whose outermost message is `message`, and returns the root of its tree of
- * messages.  Overwrites `call->rpc->state`.
+/* Starts a response, which is a tree of messages with `message` at its root.  Returns the root.
+ * Overwrites `call->rpc->state`.
  *
- * `revision` goes into the response's header.  Pass 0 to use the revision at which the root's key
- * range is read; the caller attaches that range afterwards. */
+ * `revision` goes into the response's header.  A Range request does not know its revision yet, so
+ * it passes 0 and attaches its keys to the root with response_add_range.  The header then gets the
+ * revision at which those keys are read. */
 struct response_part *response_begin(struct call *call, void *message, uint64_t revision);
 /* Adds `message` as a child of `parent`, in the parent's field that etcd.proto calls `field`.  All
  * children of one parent must use the same field.  Add the messages depth first, in the order in

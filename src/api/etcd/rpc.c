@@ -55,9 +55,9 @@ void rpc_release(struct call *call, size_t bytes)
 static void free_rpc(struct call *call)
 {
     struct rpc *rpc = call->rpc;
-    /* Only the worker's thread may free the timer.  That is the thread we are on if a timer exists:
-     * another thread frees a call only if the call had a request pending at the node, and such a
-     * call has no timer. */
+    /* Only the worker's thread may free the timer, and this function can also run on the node's
+     * thread.  That is safe: the node's thread frees only calls that were waiting for the node, and
+     * those calls have no timer. */
     if (rpc->timer != NULL)
         event_free(rpc->timer);
     if (rpc->clear_state != NULL)

@@ -104,10 +104,11 @@ void rpc_defer(struct call *call, void (*next)(struct call *));
  * return fewer, and that counts as a failure too. */
 bool rpc_failed(struct call *call, uint32_t n_results);
 
-/* Returns the revision for the header of a response whose request has not read or written any keys.
- * This is normally the node's revision.  But a node that is catching up after a restart may be
- * behind a revision that clients have already seen.  The function then returns 0 instead of that
- * older revision. */
+/* Returns the revision for the header of a response that involves no keys, and so has no revision
+ * of its own.  This is normally the node's current revision.
+ *
+ * Returns 0 while the node is catching up after a restart.  Clients may already have seen a higher
+ * revision than the node's, and would otherwise see the revision go backwards. */
 uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
 /* Like rpc_header, for a caller that knows the node's Raft term.  On a stream, rpc_header has to

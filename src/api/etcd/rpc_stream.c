@@ -63,8 +63,9 @@ struct rpc_stream {
     /* Holds the message that stream_receive has decoded last.  The next call of stream_receive
      * clears the arena. */
     struct arena input;
-    /* stream_receive returns the call's first message from `rpc->request`.  `first_taken` is true
-     * once it has done so, or if there is no such message. */
+    /* `first_taken` is false while the call's first message still waits in `rpc->request` for
+     * stream_receive to return it.  `input_ended` is true once stream_receive has found that no
+     * more messages will come. */
     bool first_taken, input_ended;
     unsigned received; /* The number of messages received in this loop iteration. */
     bool closing;

@@ -150,9 +150,11 @@ static bool covers(const struct write *write, struct slice key)
                                            : slice_equal(write->op->key, key);
 }
 
-/* Returns true if the keys of `write` extend at least as far up as those of `other`, or if `other`
- * is NULL.  `write` must not begin before `other`.  As an exception, a single key or an empty range
- * that lies within `other` always gives false. */
+/* Returns true if `write` should replace `other` as the write whose keys reach furthest.  `write`
+ * must not begin before `other`.
+ *
+ * The answer is yes if `other` is NULL, or ends before `write` begins.  If `write` begins inside
+ * `other`, the answer is yes only for a non-empty range that ends no earlier than `other`. */
 static bool extends_as_far(const struct write *write, const struct write *other)
 {
     const struct kv_op *op = write->op;
@@ -163,12 +165,12 @@ static bool extends_as_far(const struct write *write, const struct write *other)
     return op->end.size == 0 || !covers(other, op->end);
 }
 
-/* An etcd transaction is a list of requests.  Returns true if one of them puts a key that another
- * one puts or deletes.
+/* An etcd transaction is a list of requests.  Returns true if one request puts a key that another
+ * request puts or deletes.
  *
- * The function visits the writes in the order of the keys at which they start.  A put conflicts if
- * an earlier write of another request extends as far as the put's key.  So it is enough to check
- * the one such write that extends furthest. */
+ * The function sorts the writes by their first key, and visits them in that order.  A put conflicts
+ * if its key lies in the key range of an already visited write from another request.  All visited
+ * ranges begin at or before that key, so it is enough to check the range that ends last. */
 static bool writes_twice(struct write *writes, size_t n)
 {
     /* Among the writes visited so far, furthest[0] is the one whose key range ends last.

@@ -44,8 +44,8 @@ struct fault {
  * /health tolerates the obstacle in three cases:
  *   - The node is not meant to serve clients, for example because it is a witness.
  *   - The query's `exclude` parameter names the etcd alarm that corresponds to the obstacle.
- *   - The query has `serializable`, and the obstacle is that the node must wait for other
- *     members.  Operators restart a node that fails this check, which would not help here. */
+ *   - The query has `serializable`, and the node is only waiting for other members.  Operators
+ *     use that query to decide when to restart a node, and a restart would not end the wait. */
 static bool fails_health(const struct call *call, const struct obstacle *obstacle)
 {
     return !obstacle->is_permanent && !is_excluded(call, obstacle->etcd_alarm) &&
@@ -196,9 +196,10 @@ static const char *check_name(enum check check)
     return strrchr(check_paths[check], '/') + 1;
 }
 
-/* Returns why the health check `check` fails, or NULL if it passes.  The check under /livez always
- * passes, because a supervisor would react to a failure by restarting the node.  A restart does not
- * help a node that is still catching up. */
+/* Returns why the health check `check` fails, or NULL if it passes.
+ *
+ * LIVE always passes.  A supervisor restarts a node that fails /livez, and a restart would not cure
+ * a problem such as lagging behind the leader. */
 static const char *why_failed(const struct call *call, enum check check)
 {
     const struct obstacles *obstacles = &call->node.obstacles;

@@ -1,6 +1,8 @@
 /* batch.c - the handlers of POST /batch and POST /txn.  All operations of a request become one
- * command in the Raft log, which is applied entirely or not at all.  With ?wait=, the node keeps
- * the command until its comparisons hold or its pops find keys (src/node/requests/waiters.h). */
+ * command in the Raft log, which is applied entirely or not at all.
+ *
+ * With ?wait=, the node delays the command until it can succeed: until its comparisons hold, or
+ * until the queues that it pops from have items (src/node/requests/waiters.h). */
 #include "batch.h"
 
 #include "../call.h"
@@ -26,7 +28,9 @@
 
 /* ---- The response */
 
-/* With a delimiter, the items whose revision is 0 are prefixes that stand for deeper keys. */
+/* Writes the result of a list.  A list with a delimiter groups keys into folders such as "a/b/",
+ * and returns each folder as an item with revision 0.  The folders go into "prefixes", and the real
+ * keys into "kvs". */
 static void write_listed(struct json *out, const struct kv_op *op, const struct kv_result *result)
 {
     struct slice items = result->value;
@@ -120,8 +124,9 @@ static void batch_reply(struct call *call)
     struct command command;
     struct json out;
 
-    /* The node reports a cancelled wait as ERR_OVERLOADED.  A client that has closed only its
-     * sending side still reads the response, and must learn the real reason. */
+    /* When a client closes its sending side, the node cancels that client's waiting write, and
+     * reports ERR_OVERLOADED.  The client may still read the response, and would think that the
+     * node is overloaded.  So tell it the real reason. */
     if (op_waits(&call->op) && call->hung_up && call->op.err == ERR_OVERLOADED &&
         call->op.outcome == OUTCOME_NOT_APPLIED) {
         call_fail_outcome(call, OUTCOME_NOT_APPLIED, ERR_OVERLOADED,

@@ -213,9 +213,9 @@ static bool read_number(struct reading *r, struct kv_op *op)
                            PAGE_KEYS_MAX);
 }
 
-/* Parses the JSON members that make a pop operation *claim* its key instead of deleting it.  A
- * claim marks the key as taken by creating a second key, which has a lease.  The member "to" gives
- * the prefix of that second key.  Call this after read_expiry, which sets op->lease. */
+/* Reads the JSON member "to" of a pop.  A plain pop deletes the key that it takes.  A pop with "to"
+ * keeps that key, and marks it as taken by creating a second key, the *claim*, under the prefix
+ * "to".  A claim needs a lease, so call this after read_expiry, which sets op->lease. */
 static bool read_claim(struct reading *r, struct kv_op *op)
 {
     static const char hint[] =

@@ -84,8 +84,8 @@ static void reply_lease(struct call *call)
     call_reply_object(call, 200, &out);
 }
 
-/* Runs when the leader has returned the lease's remaining time, and reads a page of the lease's
- * keys. */
+/* Continues the request after the leader has returned the lease's remaining time.  The next step is
+ * to read a page of the lease's keys. */
 static void read_keys(struct call *call)
 {
     struct lease_query *query = call->ctx;
@@ -151,10 +151,10 @@ static void reply_ttl(struct call *call, int status, uint64_t id, uint64_t ttl_m
 static void on_renewed(struct call *call)
 {
     const struct keepalive_op *keepalive = &call->op.keepalive;
-    /* `replayed` means that the client has retried POST /leases, and on_granted has renewed the
-     * lease that the first attempt created.  If the renewal fails, the lease may still exist, so
-     * the error must not say that nothing was applied.  The exception is ERR_NO_LEASE, which shows
-     * that the lease is gone. */
+    /* If `replayed` is set, the client has retried POST /leases.  Its first attempt created the
+     * lease, and the retry only renews it.  If that renewal fails, the outcome "not applied" would
+     * wrongly tell the client that no lease was created.  So report the outcome as unknown, unless
+     * ERR_NO_LEASE shows that the lease is gone. */
     if (call->replayed && call->op.err != ERR_NO_LEASE)
         call->op.outcome = OUTCOME_UNKNOWN;
     if (!call_op_failed(call))

@@ -5,13 +5,16 @@
  * token.  This node renews the lease while the client waits.  If the node dies, the lease expires
  * and the queue moves on.
  *
- * A request's Idempotency-Key applies to the write that grants the lease.  So all attempts of a
- * retried request share one lease, and one place in the queue.  Several attempts may run at once.
- * An attempt therefore never ends the lease while the key is still attached to it.
- *
  * With ?limit=N, the N oldest keys hold the lock, which makes it a semaphore.
  *
- * To leave the queue, a client sends the same request again without ?wait=. */
+ * Requests with the same Idempotency-Key get the same lease, and so share one place in the queue.
+ * They may run at once, for example an original request and its retry.  Ending the lease would
+ * delete the key in the queue, on which the other request may rely.  So when such a request fails,
+ * it never ends a lease that still has that key.
+ *
+ * To leave the queue, a client repeats its request with the same Idempotency-Key, but without
+ * ?wait=.  If it is not yet the client's turn, that request gives up at once and deletes the key in
+ * the queue. */
 #include "locks.h"
 
 #include "../call.h"
@@ -176,9 +179,9 @@ static void await_retry(struct call *call);
  * client's lease, because the client may still retry later with the same lease. */
 static void dequeue_unless_retried(struct call *call)
 {
-    /* The wait for the retry is a watch in `call->op`.  When the HTTP server closes the
-     * disconnected client's connection, it cancels that op, and this function runs too early.
-     * Start the wait again, so that the client gets the full time to retry. */
+    /* The wait for the retry was cut short: the HTTP server has closed the client's old connection,
+     * which cancels `call->op`, the watch that await_retry started.  Start the wait again, so that
+     * the client gets the full time to retry. */
     if (call->op.cancelled) {
         await_retry(call);
         return;
@@ -277,8 +280,8 @@ static void grant_lease_if_free(struct call *call)
 /* Called if access is denied at any step of taking the lock.  The attempt may already have created
  * a key or a lease.  The client might not be allowed to remove them, so the node does that itself.
  *
- * A 403 response always says that the client lacks write access to the lock's prefix, whichever
- * step failed.  That access is enough for every step. */
+ * Write access to the lock's prefix is all that a client needs to take the lock.  So a 403 response
+ * names that permission as the missing one, no matter which step was denied. */
 static void on_denied(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;

@@ -35,12 +35,14 @@ static void rank(struct tally_ranking *ranking, struct slice name, struct tally_
     rows[at] = (struct tally_row){ blob_copy(name), sum, score };
 }
 
-/* `tally->stack` holds prefixes of the previous key.  The next key shares only a prefix of `size`
- * bytes with that key.  Keys arrive in sorted order, so the longer prefixes will get no more keys.
- * This function pops them, and ranks them by their final sums.
+/* Pops the prefixes that are longer than `size` bytes from `tally->stack`, and ranks them by their
+ * sums.  `size` is the length of the prefix that the new key shares with the previous key.  For
+ * example, if "/a/c" follows "/a/b/2", they share "/a/", and "/a/b/" is popped.  Keys arrive in
+ * sorted order, so no later key can start with "/a/b/".
  *
- * Returns the running total (`tally->total`) from just before the first key that has the shared
- * prefix.  If the caller pushes the shared prefix, this is the prefix's `before`. */
+ * Returns the value that `tally->total` had just before the first key of the last popped prefix, or
+ * just before the previous key if nothing was popped.  The caller needs that value to push the
+ * shared prefix. */
 static struct tally_sum close_prefixes(struct prefix_tally *tally, size_t size)
 {
     struct tally_sum before = tally->before_last;

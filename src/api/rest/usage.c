@@ -153,9 +153,10 @@ static void on_page(struct call *call)
     call_submit_again(call);
 }
 
-/* Sets `usage->rights` to the client's permissions.  `own` lists the client's token and roles; a
- * list without a token means full access.  The function may move the contents of `own` into
- * `usage`, and then leaves `own` empty. */
+/* Sets `usage->rights` to the client's permissions.  `own` lists the client's token and roles.  If
+ * it has no token, or the token has the root role, the client gets full access.  Otherwise the
+ * permissions point into the roles in `own`, so the function moves the contents of `own` into
+ * `usage`, and leaves `own` empty. */
 static void take_rights(struct usage *usage, struct auth_list *own)
 {
     const struct auth_role *roles[TOKEN_ROLES_MAX] = { auth_root_role() };

@@ -89,7 +89,8 @@ static struct blob *format_lines(void *arg)
                                 watching->watch.next.revision, &watching->partial_revision);
 }
 
-/* Returns the response to a long poll that has whole revisions, without its closing brace. */
+/* Formats the JSON response to a long poll, without its closing brace.  The changes in `call->op`
+ * must not end in the middle of a revision. */
 static struct blob *format_poll(void *arg)
 {
     struct call *call = arg;
@@ -114,12 +115,10 @@ static uint64_t oldest_revision(const struct call *call)
     return call->op.type == OP_WATCH ? call->op.watch.oldest : 0;
 }
 
-/* Cancels the watch request that is pending in the node, so that the request completes soon even if
- * no key has changed.
+/* Makes the node complete the pending watch request soon, even if no key has changed.
  *
- * This function is also the call's hook for a server shutdown (call_on_stop).  The request's
- * completion callback notices the shutdown, sends the client a final line, and ends the
- * response. */
+ * A server shutdown also calls this function (call_on_stop).  Once the node has completed the
+ * request, the client gets a final line, and the response ends. */
 static void cancel_op(struct call *call)
 {
     atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
@@ -338,9 +337,12 @@ static void begin_stream(struct call *call)
         return;
     }
     /* The stream must begin with a heartbeat line, which tells the client from which revision it
-     * can resume.  If there are no changes, on_changes sends a heartbeat anyway.  If the changes
-     * begin at revision R, pretend that R - 1 is unfinished.  watch_format_changes then finishes R
-     * - 1 with a heartbeat before it writes the changes. */
+     * can resume.  If there are no changes, on_changes sends a heartbeat anyway.
+     *
+     * If there are changes, use `partial_revision` to force one.  That field normally names a
+     * revision that was sent only in part, and watch_format_changes writes a heartbeat for it
+     * before moving on to a later revision.  So if the changes begin at revision 8, setting the
+     * field to 7 puts a heartbeat for 7 in front of them. */
     if (call->op.watch.changes.size > 0)
         watching->partial_revision = watch_revision_at(&call->op.watch.changes, 0) - 1;
     on_changes(call);

@@ -20,10 +20,11 @@ struct watch_format {
     uint64_t timeline;
 };
 
-/* Each server-sent event carries an id, normally REVISION@TIMELINE.  A browser sends the last id
- * back when it reconnects, to resume the watch.  A watch cannot be resumed if its changes were
- * compacted away, so the event that reports this error has the id WATCH_ID_LIST_AGAIN.  A browser
- * that reconnects with WATCH_ID_LIST_AGAIN first receives all current keys. */
+/* The id of the server-sent event which reports that a watch's changes were compacted away.
+ *
+ * A browser reconnects automatically, and sends the id of the last event to resume the watch.  With
+ * an ordinary id (REVISION@TIMELINE), the browser would run into the same error again.  With this
+ * id, it gets all current keys and watches from there. */
 #define WATCH_ID_LIST_AGAIN "0"
 
 /* Returns the revision of the change at the byte offset `at` in `changes`, or 0 at the end of the
@@ -33,9 +34,13 @@ uint64_t watch_revision_at(const struct kv_page *changes, size_t at);
 /* Formats `changes` as one line per revision.
  *
  * A large revision may be spread over several calls, and then gets a line in each.  `next_revision`
- * is the first revision that may still have changes to come.  If `changes` includes changes of
- * `next_revision`, their line is marked with "more", and *partial is set to `next_revision`.
- * Otherwise *partial is set to 0.  Pass *partial unchanged to the next call. */
+ * is the first revision that may still have changes to come, so a line for that revision is marked
+ * with "more".
+ *
+ * *partial carries state from one call to the next, and starts as 0.  It holds the revision whose
+ * line was marked with "more", or 0 if no line was.  If the next call has no further changes of
+ * that revision, it first writes a line without changes, to tell the client that the revision is
+ * complete. */
 struct blob *watch_format_changes(const struct watch_format *format, const struct kv_page *changes,
                                   uint64_t next_revision, uint64_t *partial);
 /* For a watch with ?initial, returns the line that lists one page of the keys that exist at
@@ -51,15 +56,15 @@ struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t 
  * `retry_after_s` of 0 means one second. */
 struct blob *watch_format_end(bool server_sent, struct slice error, enum err err,
                               uint64_t retry_after_s);
-/* Initialises `out` with the JSON response to a long poll.
+/* Initialises `out` with the JSON response to a long poll.  `next_revision` is the first revision
+ * that has not been read completely.
  *
- * Normally the function writes all revisions in `changes` that are below `next_revision`, and
- * returns true.  The caller must add the closing brace.
+ * Normally the function writes the complete revisions in `changes`, and returns true.  The caller
+ * must add the closing brace.
  *
- * A very large revision is sent in parts.  `changes` then begins with the revision `next_revision`
- * itself, and holds only its first changes.  The function writes those changes, leaves the array of
- * events open, and returns false.  The caller gets the rest of the text from
- * watch_format_poll_part. */
+ * If `changes` begins with `next_revision`, it holds only the first part of one very large
+ * revision.  The function then writes that part, leaves the array of events open, and returns
+ * false.  The caller gets the rest of the response from watch_format_poll_part. */
 bool watch_format_poll(struct json *out, const struct watch_format *format,
                        const struct kv_page *changes, uint64_t next_revision);
 /* Returns the next piece of a long poll's response, after watch_format_poll has stopped in the

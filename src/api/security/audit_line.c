@@ -346,8 +346,9 @@ static void write_request(struct audit_line *line, struct call *call)
     struct slice value;
     if (route->prefix)
         write_path(line, route, call_path_rest(call));
-    /* Only parameters that the route accepts are logged.  Otherwise a client could add a second
-     * "key" member to the line, and so hide the real key. */
+    /* Log only the query parameters that the route accepts.  For example, write_path may just have
+     * logged the key from the path as "key".  If ?key=other were logged too, the line would have
+     * two members "key", and a client could hide the real key that way. */
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if ((route->parameters & names[i].bit) == 0 ||
             !http_request_query(call->http, names[i].name, &value))

@@ -24,9 +24,10 @@ struct browser_headers {
     const char *forwarded_proto;         /* X-Forwarded-Proto, in which a proxy names the scheme. */
     bool reads;                          /* True if the method is GET or HEAD. */
     bool tls;
-    /* True if a request without an Origin header needs no check of its Host header against DNS
-     * rebinding.  That is so in three cases:
-     *   - The request calls etcd's API.  That API uses POST, to which a browser would add Origin.
+    /* True if a DNS rebinding attack on this request would either send an Origin header or gain
+     * nothing.  The check of the Host header is then skipped for a request without Origin.  The
+     * field is true in three cases:
+     *   - The request calls etcd's API.  That API uses POST, and browsers add Origin to every POST.
      *   - The route reveals no secrets.
      *   - The route requires a token, which a hostile web page cannot supply. */
     bool is_safe_without_origin;

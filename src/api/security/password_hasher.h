@@ -11,10 +11,13 @@
 
 #include <holdfast/err.h>
 
-/* Runs `work` on the hashing thread, and then `finish` on the call's thread, with the result of
- * `work` in call->op.err.  That error is ERR_OVERLOADED if LOGINS_MAX calls are already queued, and
- * ERR_SHUTTING_DOWN if the node is stopping.  This function uses call->ctx, so the handler must
- * not. */
+/* Runs `work` on the hashing thread, and then `finish` on the call's thread.  `finish` finds the
+ * outcome in call->op.err:
+ *   - normally, the return value of `work`;
+ *   - ERR_OVERLOADED if LOGINS_MAX calls were already queued;
+ *   - ERR_SHUTTING_DOWN if the node is stopping.
+ *
+ * This function overwrites call->ctx, so the caller must not keep anything there. */
 void hasher_submit(struct call *call, enum err (*work)(struct call *),
                    void (*finish)(struct call *));
 /* Stops the hashing thread.  Calls that are still queued, and all later calls, fail with

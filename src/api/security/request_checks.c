@@ -54,9 +54,11 @@ static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const cha
                        "%s; try again in %" PRIu64 " s", what, call->retry_after_s);
 }
 
-/* Fills `problem` for an invalid credential, and returns false.  To slow down guessing, a client
- * address with many recent failures gets the status 429 instead of 401.  Requests to etcd's API are
- * exempt, because etcd clients log in again only when they are told that their token is invalid. */
+/* Fills `problem` for an invalid credential, and returns false.  The status is normally 401.  To
+ * slow down guessing, a client address with many recent failures gets 429 instead.
+ *
+ * etcd's API always reports the invalid token.  An etcd client logs in again only after that error,
+ * and would otherwise keep retrying with its expired token. */
 static bool refuse_credential(struct call *call, const char *why, struct problem *problem)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -103,7 +105,8 @@ static bool refuse_anonymous(const struct call *call, struct problem *problem)
     const char *advice =
         "curl -H 'Authorization: Bearer TOKEN' ..., or holdfast --token-file=FILE ...";
     /* etcd serves /version, the member list and /metrics without a credential, so tools that were
-     * written for etcd may send none.  Log a hint for the operator in those cases. */
+     * written for etcd may send none.  When refusing one of these paths, also log the advice, so
+     * that the operator learns how to let such a tool in. */
     if (route != NULL && route->needs == NEEDS_DISCOVERY) {
         advice = "send a token, or start the node with --open-discovery";
         call_log_default_refusal(call, REFUSAL_DISCOVERY, advice);
@@ -205,9 +208,10 @@ static bool admit_anonymous(struct call *call)
 {
     if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
         return false;
-    /* Refuse a REST request with a wrong token, instead of serving it as anonymous.  The anonymous
-     * response would show that the token is wrong, and anonymous calls are served even from a
-     * blocked address.  An attacker could then guess tokens here without limit.
+    /* A REST request that gets here with an Authorization header has a wrong token.  Refuse it.  An
+     * address that sends too many wrong tokens is blocked, but anonymous calls bypass that block.
+     * If we served this request as anonymous, an attacker could try tokens without limit, and tell
+     * from each response whether the token was right.
      *
      * etcd's Watch (`dialect` is set) needs no such check, because its handler refuses a wrong
      * token itself. */
@@ -222,9 +226,9 @@ static bool admit_anonymous(struct call *call)
 }
 
 /* Returns true if the client's address is locked out, because it has recently sent many wrong
- * tokens.  A valid token still works from such an address.  But call_dispatch verifies the token
- * before it runs the handler, even on routes that normally leave the check to the handler's own
- * read or write. */
+ * tokens.  A lockout does not block valid tokens, but it moves their check forward.  Normally the
+ * handler for a key request runs at once, and the node checks the token during the read or write.
+ * During a lockout, call_dispatch has the token checked before the handler runs. */
 static bool is_locked_out(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -235,13 +239,13 @@ static bool is_locked_out(struct call *call)
     return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
 }
 
-/* Called when the node has denied a call's credential.  Returns true if it has started a second
- * check against the latest state.
+/* Called when the node has denied a call's credential.  The denial may be wrong: the check
+ * (OP_STATUS) used this node's local state, which may still lack a newly created user.  Most
+ * clients simply retry, but etcd's clients give up on a refused Watch.
  *
- * The first check (OP_STATUS) used this node's local state, which may not contain a newly created
- * user yet.  That matters for etcd's Watch, because clients do not retry a refused watcher.  So
- * only Watch, the one etcd method with NEEDS_OPTIONAL, gets a second check, and only if the
- * client's address is not locked out. */
+ * So for a Watch, this function starts a second check against the latest state, and returns true.
+ * Watch is recognized as the only etcd method with NEEDS_OPTIONAL.  An address that is locked out
+ * for sending wrong tokens gets no second check. */
 static bool retry_with_latest_state(struct call *call)
 {
     if (call->rpc == NULL || call->route->needs != NEEDS_OPTIONAL || call->op.type != OP_STATUS ||
@@ -271,9 +275,10 @@ static void refused(struct call *call)
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
-    /* If the route allows anonymous clients, start the request over as an anonymous one.  An etcd
-     * handler consumes its request, so it can run only once.  It has not run yet if the denied
-     * operation was the initial permission check, whose callback is on_authorized. */
+    /* If the route allows anonymous clients, run its handler as an anonymous request.  That is
+     * impossible if an etcd handler (`call->rpc`) has already run, because the handler has consumed
+     * the request.  The handler has already run unless the call is still at its initial permission
+     * check, where `call->finish` is on_authorized. */
     bool is_decoded = call->rpc != NULL && call->finish != on_authorized;
     if (!is_decoded && admit_anonymous(call))
         call->route->handle(call);
@@ -308,10 +313,12 @@ static bool identify(struct call *call, struct problem *problem)
     if (!call_may_omit_credential(call))
         return refuse_anonymous(call, problem);
     call->op.credential.kind = CREDENTIAL_UNCHECKED;
-    /* With --optional=auth, the node serves requests without a credential, and counts those that
-     * would fail if a credential were mandatory.  A REST route with NEEDS_OPTIONAL, such as
-     * /health, would still work, so it is not counted.  etcd's Watch (`dialect` is set) also has
-     * NEEDS_OPTIONAL, but it is counted, because its handler would refuse anonymous watchers. */
+    /* With --optional=auth, the node serves requests without a credential.  Count this request if
+     * it would fail once credentials are mandatory.
+     *
+     * Routes with NEEDS_OPTIONAL, such as /health, would normally keep working.  The exception is
+     * etcd's Watch, whose handler would refuse anonymous clients.  The test of `dialect` picks out
+     * that method. */
     if (call->route != NULL && (call->route->needs != NEEDS_OPTIONAL || call->dialect != NULL))
         unprotected_calls_begin(call, PROTECTION_AUTH);
     return true;

@@ -156,9 +156,9 @@ static bool take_term(struct slice *text, uint64_t *ms, uint64_t *ns)
         uint64_t digit = (uint64_t)(fraction_digits[i - 1] - '0');
         fraction_ns = howmany(fraction_ns + unit * digit, 10);
     }
-    /* number * unit, in nanoseconds, may not fit into 64 bits.  So write each factor as quotient *
-     * NS_PER_MS + remainder, and multiply the parts separately.  Only the product of the two
-     * remainders is kept in nanoseconds.  The other products are whole milliseconds. */
+    /* The product of `number` and `unit`, in nanoseconds, may not fit into 64 bits.  So divide both
+     * factors by NS_PER_MS, and multiply the quotients and remainders separately.  Only the product
+     * of the two remainders is kept in nanoseconds.  The other products are whole milliseconds. */
     uint64_t unit_whole_ms = unit / NS_PER_MS;
     uint64_t unit_rest_ns = unit % NS_PER_MS;
     uint64_t sum_ns = *ns + fraction_ns + number % NS_PER_MS * unit_rest_ns;

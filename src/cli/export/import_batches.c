@@ -80,8 +80,8 @@ struct batch {
     size_t n_leases;
 };
 
-/* Returns true if the request succeeded, and takes ownership of `result`.  The first failure is
- * kept as the outcome of the import, and all other results are freed. */
+/* Returns true if the request succeeded.  Always takes ownership of `result`: the import's first
+ * failure is kept in `importer->outcome`, and any other result is freed. */
 static bool note_result(struct importer *importer, struct holdfast_result *result)
 {
     bool good = result->error == HOLDFAST_OK;
@@ -224,11 +224,13 @@ static bool fill(struct importer *importer, struct batch *batch)
 
 /* Imports one large key with a put instead of a transaction.
  *
- * An existing key may be overwritten only if neither the existing nor the imported key has a lease.
- * A put's condition can test only the revision, not the lease, so this function reads the existing
- * key first.  If that key may be overwritten, the put is conditional on the revision that was read.
- * In all other cases the put requires that the key is absent.  For a key that must be kept, the put
- * thus fails with HOLDFAST_CONDITION_FAILED, and the import skips the key. */
+ * The import may overwrite an existing key only if neither that key nor the imported one has a
+ * lease.  A put's condition cannot test for a lease, so this function reads the key first, and then
+ * chooses the condition:
+ *   - The key exists and may be overwritten: its revision must still be the one that was read.
+ *   - The key does not exist: it must still be absent.
+ *   - The key exists and must be kept: the condition is also "absent".  The put then fails with
+ *     HOLDFAST_CONDITION_FAILED, and the import skips the key. */
 static struct holdfast_result *send_put(const struct importer *importer,
                                         const struct holdfast_op *op)
 {

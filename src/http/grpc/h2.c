@@ -106,8 +106,10 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
 }
 
 /* Appends a DATA frame to the connection's output: the header that nghttp2 has made, and `size`
- * bytes of the stream's output (h2_stream_offer_output).  The bytes are copied, because a reference
- * would keep a whole large message in memory after the stream has stopped counting it. */
+ * bytes of the stream's output (h2_stream_offer_output).
+ *
+ * The bytes are copied.  Once they leave the stream, they no longer count against the memory limit,
+ * but a reference to them would keep the whole message in memory, however large. */
 static int send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
                      size_t size, nghttp2_data_source *source, void *arg)
 {
@@ -157,8 +159,9 @@ static bool fill_output(struct h2 *h2, struct evbuffer *out)
     while (evbuffer_get_length(out) < OUTPUT_MAX) {
         const uint8_t *bytes;
         ssize_t size = nghttp2_session_mem_send(h2->session, &bytes);
-        /* nghttp2 returns no DATA frames, because send_data adds those to `out`.  So a size of 0
-         * can also mean that send_data has paused nghttp2. */
+        /* A size of 0 has two meanings.  Either nghttp2 has no more frames, or our callback
+         * send_data has filled `out` with DATA frames and has paused nghttp2.  The length of `out`
+         * tells which. */
         if (size == 0)
             return evbuffer_get_length(out) >= OUTPUT_MAX;
         require_memory(size > 0 && evbuffer_add(out, bytes, (size_t)size) == 0);
@@ -201,9 +204,11 @@ static void run_pending(evutil_socket_t fd, short what, void *arg)
 }
 
 /* Returns true if too many frames are queued for the client, because it sends requests faster than
- * it reads the responses.  A much lower limit applies if the client is not reading and the server
- * has no memory left for it.  The server then refuses the client's requests, but each unread
- * refusal takes memory too. */
+ * it reads the responses.
+ *
+ * A client that has exceeded its memory budget gets its requests refused, but each refusal takes
+ * memory until the client reads it.  So if such a client is not reading, the much lower limit
+ * REFUSALS_QUEUED_MAX applies. */
 static bool is_flooding(const struct h2 *h2)
 {
     const struct http_server *server = h2->connection->server;
@@ -286,8 +291,8 @@ void h2_tick(struct connection *connection)
     if (connection->streaming)
         h2->last_active_ms = server->now_ms;
     /* The server closes idle connections, and measures their idle time from `connection->since_ms`.
-     * A stream that is waiting for the client counts as idle too.  So if any streams are waiting,
-     * use the time at which the first of them began to wait. */
+     * Activity on one stream must not hide that another stream is stuck waiting for the client.  So
+     * use the time since which the longest-waiting stream has waited. */
     connection->since_ms = h2->last_active_ms;
     TAILQ_FOREACH (stream, &h2->streams, link) {
         uint64_t since_ms = h2_stream_tick(stream);

@@ -60,8 +60,9 @@ void h2_http_send_head(struct h2_stream *stream, const struct response *response
     h2_wake(stream->h2);
 }
 
-/* Tells nghttp2 that the stream has more to send.  If the output buffer is empty, this function
- * also restarts the write timeout.  So call it before adding the new output to the buffer. */
+/* Tells nghttp2 that the stream has more to send.  Call this before adding the new bytes to
+ * `stream->output`.  The write timeout must restart when output follows an idle period, and this
+ * function recognises an idle stream by its empty buffer. */
 static void resume_output(struct h2_stream *stream)
 {
     if (evbuffer_get_length(stream->output) == 0)

@@ -233,17 +233,19 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
                     evbuffer_get_length(stream->input) > stream->delivered;
     if (stream->closed)
         return server->now_ms;
-    /* No transfer is in progress, so do not time the stream out.  Clients may open a stream long
-     * before they send a message on it.  The result only tells the caller since when the stream has
-     * been idle. */
+    /* Nothing is being sent or received, so no timeout applies: clients may open a stream long
+     * before they send a message on it.  If a handler is working on the request, the stream is not
+     * idle, so return the current time.  Otherwise the stream has been idle since its last
+     * input. */
     if (!sends && !receives)
         return stream->request != NULL ? server->now_ms : stream->input_ms;
     uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
     uint32_t timeout_ms = sends ? server->config.write_timeout_ms : server->config.body_timeout_ms;
     if (sends && stream->may_pause && !stream->ended) {
-        /* The client of this stream may stop reading for any length of time, so the write timeout
-         * does not apply.  While the output is blocked, the handler reads no input either.  That
-         * time must not count toward the timeout for the request body, so restart that timeout. */
+        /* Output is waiting, but this stream's client is allowed to stop reading for any length of
+         * time.  So skip the write timeout.  Also restart the timeout for the request body: the
+         * handler reads no input while its output is blocked, so the body cannot make progress
+         * either. */
         stream->input_ms = server->now_ms;
     } else if (server->now_ms - since_ms > timeout_ms) {
         server->stats.timeouts++;

@@ -105,9 +105,9 @@ static bool pass_head(struct connection *connection, size_t rest, struct refusal
     }
     connection->chunks = (struct chunk_scanner){ 0 };
     connection->body_left = head->content_length;
-    /* If the request's headers are large, their size is in `buffered` and counts against the memory
-     * limit.  Start `body_size` at that size, so that the headers still count while the body
-     * arrives. */
+    /* count_body charges `body_size` against the memory limit, as the size of the whole request.
+     * So start `body_size` with the bytes that are already charged for the headers, which are in
+     * `buffered`.  Small headers are not charged. */
     connection->body_size = connection->buffered;
     connection_set_phase(connection, PHASE_BODY);
     return filter_body(connection, rest, refusal);

@@ -27,8 +27,9 @@ static const char *parse_one(struct slice text, struct query *query, unsigned ch
         return "the name of a query parameter contains a NUL byte";
     name[size] = '\0';
     parameter->name = (const char *)name;
-    /* `space` is only one byte larger than the encoded query.  The name's NUL still fits, because
-     * it takes the place of the '=' or '&' after the name, or of that spare byte. */
+    /* The name's NUL cannot overflow `space`.  The '=' or '&' after the name is not copied, which
+     * leaves a byte for the NUL.  For a name at the very end of the query, `space` has one extra
+     * byte. */
     *space += size + 1;
     if (!percent_decode(value, true, *space, &size))
         return "a percent sign in the query must be followed by two hex digits";

@@ -88,9 +88,9 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     struct evbuffer *out = bufferevent_get_output(connection->bev);
     size_t before = evbuffer_get_length(out);
     struct slice unparsed = { 0 };
-    /* The response to a HEAD request must have no body.  The server never reads the body of a HEAD
-     * request.  So such a request can be refused here only in PHASE_HEAD, while its request line
-     * and headers are being read. */
+    /* The response to a HEAD request must have no body.  Looking for HEAD is necessary only in
+     * PHASE_HEAD, while the request line and headers are being read.  A later refusal is about the
+     * request's body, and the server never reads the body of a HEAD request. */
     bool is_head = false;
     struct error_response error;
     if (connection->phase == PHASE_HEAD) {

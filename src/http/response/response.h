@@ -51,10 +51,10 @@ void refuse_describe(const struct connection *connection, const struct refusal *
 /* Returns true if the server should refuse the request by closing its connection or stream, without
  * a response.  `headers` is any text that includes the value of the request's Accept header.
  *
- * This applies if the error is temporary (408 or 429) and the client is a browser's EventSource.
- * An EventSource reconnects after a close, but gives up for good on any status other than 200.
- * Sending the error as an event with status 200 is not possible here, because that response would
- * need CORS headers, which only the request's handler knows. */
+ * The result is true if the error is temporary (408 or 429) and the client is a browser's
+ * EventSource.  An EventSource reconnects after a close, but gives up for good on any status other
+ * than 200.  The server cannot send a 200 with an error event either, because only the request's
+ * handler knows the CORS headers that such a response needs. */
 bool refuse_wants_silence(const struct refusal *refusal, struct slice headers);
 /* Answers the current HTTP/1 request with an error and closes the connection.  Use it for a request
  * that evhttp has not yet passed to us. */

@@ -3,17 +3,21 @@
 
 #include <holdfast/arithmetic.h>
 
-/* A backup that has been silent for this long counts as switched off.  Otherwise a cluster would
- * report its lag for ever.  After the same time, the age of the last full backup raises a warning
- * instead, unless another job makes backups. */
+/* Once the lag reaches this value, the continuous backup counts as switched off, and no lag is
+ * reported.  Otherwise the cluster would report a growing lag for ever after the operator has
+ * stopped the backup.  A backup that has failed still gets noticed: `holdfast doctor` warns if the
+ * last full backup is 48 hours old. */
 enum { FORGET_AFTER_MS = 48 * 3600 * 1000 };
 
 /* The members' clocks may differ by this much. */
 enum { CLOCK_AHEAD_MAX_MS = 60 * 1000 };
 
-/* A time in the near future comes from a member whose clock is ahead of this node's, and counts as
- * now.  Ignoring such times would make the lag grow although the backup is running.  A time in the
- * far future is ignored, because it would hide the real lag for too long. */
+/* `time_ms` says that the backup has every write up to that time.  It may come from another
+ * member's clock, and so lie in this node's future.
+ *
+ * If `time_ms` is at most CLOCK_AHEAD_MAX_MS ahead, treat it as now.  Ignoring it would make a
+ * working backup seem to fall behind.  If it is further ahead, ignore it, because it could make a
+ * stopped backup look current for a long time. */
 void backup_lag_note(struct node *node, uint64_t time_ms)
 {
     uint64_t now_ms = node->host.wall_ms(node->host.arg);

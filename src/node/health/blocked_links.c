@@ -1,11 +1,11 @@
 /* blocked_links.c - works out which members could replicate entries to a majority while some
  * network links are blocked.  A blocked link carries small messages but loses large ones.  Each
- * member reports its own blocked links.
+ * member reports its own blocked links.  A leader that is blocked from a majority steps down if
+ * another member could do better.
  *
- * A link counts as working until a large message has stalled on it, so a member may discover its
- * blocked links only after it has become leader.  If all links are blocked, leadership may
- * therefore pass to each member once.  After that, no member looks like a better leader, and
- * leadership stays where it is. */
+ * A link counts as working until a large message has stalled on it.  So the new leader may find
+ * that its own links are blocked too, and step down in turn.  This does not go on for ever: once
+ * every member has tried and reported its blocked links, the last leader stays. */
 #include "blocked_links.h"
 
 #include "../membership/configs.h"

@@ -1,16 +1,16 @@
 /* digest_check.c - verifies that all nodes hold the same data, by comparing hashes (digests) of
  * their states.  The Raft core is not involved.
  *
- * In each *round*, the leader asks every node, including itself, for the digest of its state at the
- * leader's last log index.  (The leader chooses that index because no node can have applied much
- * more.)  Each node replies once it has applied that entry.  A digest that a majority of the voters
- * reports is the *agreed* digest.  The leader sends the agreed digest to the nodes, and each node
- * compares it with its own.
+ * In each *round*, the leader asks every node, including itself, for the digest of its state at one
+ * log index.  Nodes remember only their recent digests, so the leader picks its last index, which
+ * no node can be far beyond.  Each node replies once it has applied that entry.  A digest that a
+ * majority of the voters reports is the *agreed* digest.  The leader sends the agreed digest to the
+ * nodes, and each node compares it with its own.
  *
- * A node whose own digest differs stops serving.  But the leader itself may be faulty, so the node
- * also asks the other members for their digests.  If a majority, counting the leader, confirms the
- * digest that the leader sent, the node marks itself as diverged.  Otherwise the node resumes
- * serving once a leader sends an agreed digest that matches the node's own.
+ * A node whose own digest differs stops serving.  But the leader may be faulty and have sent a
+ * wrong digest, so the node asks the other members for their digests.  If a majority, counting the
+ * leader, has the digest that the leader sent, the node marks itself as diverged.  Otherwise the
+ * node resumes serving once a leader sends an agreed digest that matches the node's own.
  *
  * A diverged node neither serves clients nor leads until it is replaced, even after a restart.  Its
  * digests no longer count, but its Raft vote does.
@@ -64,9 +64,9 @@ struct digests {
     uint64_t verification;
     struct digest_sample claimed;
 
-    /* The leader compares the members' digests (checksums of their states) in rounds.  In the
-     * current round, the leader of `round_term` has asked all members for their digests at the log
-     * index `index`.  `round` is the id of that request. */
+    /* The current round of comparing digests (checksums of the members' states).  In each round,
+     * the leader asks all members for their digests at one log index, `index`.  `round` is the id
+     * of the leader's request, and `round_term` is the leader's term. */
     uint64_t round;
     raft_term round_term;
     raft_index index;
@@ -84,9 +84,10 @@ struct digests {
     /* On the leader, true if a member was asked for its digest in this round, and replied that it
      * cannot supply one.  The next round then need not wait for this round to time out. */
     bool missed;
-    /* True if the next call of digest_run has work to do.  Two events set it:
-     *   - This node reaches a new verdict on whether its data differs from the majority's.
-     *   - On the leader, its own digest for the current round becomes available. */
+    /* True if digest_run has news to act on.  The flag is set in two cases:
+     *   - This node has changed its verdict on whether its state differs from the majority's.
+     *   - This node is the leader, and has just applied the entry at which the current round
+     *     compares digests.  So the leader now knows its own digest. */
     bool changed;
 };
 
@@ -106,8 +107,8 @@ static bool digest_at(const struct node *node, raft_index index, uint64_t *out)
 }
 
 /* Saves this node's state checksum (digest) at `index`, after the leader has asked for it.  The
- * node later compares the saved digest with the majority's.  It cannot rely on the ring buffer
- * `newest` for that, because under load the entry there may already be overwritten. */
+ * node later compares the saved digest with the majority's.  The ring buffer `newest` has the same
+ * digest, but under load newer digests may overwrite it before that comparison. */
 static void remember_digest(struct node *node, raft_index index, uint64_t digest)
 {
     struct digests *d = node->digests;
@@ -243,12 +244,14 @@ static void log_agreeing_peer(struct peer *peer, raft_index index)
     peer->digest.logged = false;
 }
 
-/* On the leader, asks the members for the digests (checksums) of their states.  Once the current
- * comparison of the digests has ended, the request also tells each member the result.
+/* On the leader, asks the members for the digests (checksums) of their states.  If the comparison
+ * of the digests has already ended, the same message also carries its outcome.
  *
- * A periodic call (`is_periodic`) sends to every member, except those that need nothing more:
- * witnesses, members that know that they differ, and members that agree and have been told the
- * result.  Any other call only delivers the result, to the members that have not been told yet. */
+ * With `is_periodic`, the message goes to all members.  Without it, the message goes only to
+ * members that have yet to be told the outcome.  In both cases, these members are skipped:
+ *   - witnesses, which have no data
+ *   - members that already know that their data differs
+ *   - members whose digest matches, once they have been told the outcome */
 static void send_requests(struct node *node, bool is_periodic)
 {
     const struct digests *d = node->digests;
@@ -404,8 +407,8 @@ static void send_reply(struct node *node, raft_id to, uint64_t request, raft_ind
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame)
 {
     struct digests *d = node->digests;
-    /* A request that is not from the leader comes from another follower.  That follower's digest
-     * differs from the one that the leader sent it, so it asks the other members for theirs. */
+    /* A follower can ask for our digest too.  It does so when its own digest differs from the one
+     * that the leader announced, to check whether the other members confirm the leader's. */
     if (from != node->leader) {
         send_reply(node, from, frame->request, frame->digest.index);
         return;
@@ -416,10 +419,10 @@ void digest_on_request(struct node *node, raft_id from, const struct frame *fram
         return; /* This digest request was delayed, and the leader has since sent a newer one. */
     d->round_term = node->term;
     d->round = frame->request;
-    /* The leader has sent the digest on which a majority agreed at some log index.  This node can
-     * compare that digest with its own only after applying that index.  So if the previous agreed
-     * digest is still waiting for its comparison, keep it and ignore the new one.  Otherwise a node
-     * that always lags would never compare any digest. */
+    /* The request carries the digest on which a majority agreed at `agreed_index`.  This node can
+     * compare that digest with its own only once it has applied that index.  If each new digest
+     * replaced the stored one, a node that always lags would never reach the stored index.  So take
+     * the new digest only if this node has applied the index of the stored one. */
     if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
         d->agreed = (struct digest_sample){ frame->digest.agreed_index, frame->digest.agreed };
         d->counted = false;

@@ -17,9 +17,9 @@ void digest_start(struct node *node);
 void digest_applied(struct node *node);
 /* On the leader, periodically asks the members for their digests (hashes of their state).
  *
- * On any node, returns true if this node's data has newly been found to differ from the other
- * members'.  The caller must then fail the pending requests.  The same finding may be reported more
- * than once. */
+ * On any node, returns true when this node's data has been found to differ from the other members'.
+ * The caller must then fail the pending requests.  One finding makes the function return true at
+ * least once, but not on every later call. */
 bool digest_run(struct node *node, uint64_t now_ms);
 uint64_t digest_deadline(const struct node *node);
 /* These two functions handle a peer's request for the digest of this node's state (FRAME_DIGEST),

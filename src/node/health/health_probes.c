@@ -1,8 +1,9 @@
 /* health_probes.c - exchanges status reports between the members, and measures the disk, the links
  * and the clocks.
  *
- * A measured latency is the minimum of the last few samples. Load delays only some samples, whereas
- * a bad disk or link delays all of them. */
+ * A latency should show a bad disk or link, not a burst of load.  Load delays only some samples,
+ * but a bad disk or link delays all of them.  So the latency is taken as the minimum of the last
+ * few samples. */
 
 #include "health_probes.h"
 
@@ -47,7 +48,7 @@ _Static_assert((CHECK_MIN_MS * ONSET_CHECKS) == DEGRADED_AFTER_MIN_MS,
 #define CLOCK_APART_MAX_MS (1ULL << 50)
 
 struct probes {
-    /* When this node next checks its health and sends a status report to the other members. */
+    /* The time of this node's next health check and status report to the other members. */
     uint64_t check_ms;
     uint64_t started_us;
     /* The counter space_sample.changes rises whenever this node's free space changes so much that
@@ -135,10 +136,10 @@ void probes_peer_lost(struct node *node, raft_id id)
         return;
     bool has_witness =
         configs_copies(configs_current(node)) < configs_voters(configs_current(node));
-    /* The timeouts are derived from the measured latencies of the peers.  With `peer` gone, commits
-     * may have to wait for a witness (a voter without data), which can be much farther away.  So
-     * mark the measurements of `peer` as outdated at once.  Otherwise they could keep the timeouts
-     * too short for the witness. */
+    /* The connection to `peer` is lost, so commits may now have to wait for the witness (a voter
+     * without data).  The witness can be much farther away than `peer`, and timeouts that are based
+     * on the latency of `peer` would then be too short.  So stop using the measurements of `peer`
+     * at once. */
     if (has_witness)
         peer->probe.valid_until_ms = 0;
     if (peer->report.pause_ms == 0)
@@ -147,9 +148,10 @@ void probes_peer_lost(struct node *node, raft_id id)
     node_wake(node);
 }
 
-/* Returns how far the peer's wall clock is ahead of this node's.  The peer read its clock at an
- * unknown moment during the round trip, so the true difference is known only within a range.  The
- * result is the value in that range that is closest to zero. */
+/* Returns how far the peer's wall clock is ahead of this node's, or a negative number if it is
+ * behind.  We read `ours_ms` when the peer's reply arrived.  The peer read `theirs_ms` up to
+ * `trip_ms` before that.  So a peer that seems to be behind by up to `trip_ms` may be on time, and
+ * only the rest of its lag counts. */
 static int64_t clock_ahead_ms(uint64_t theirs_ms, uint64_t ours_ms, uint64_t trip_ms)
 {
     if (theirs_ms >= ours_ms)
@@ -314,9 +316,11 @@ uint32_t probes_majority_us(const struct node *node, raft_id id)
 
 /* Sends a status report at once if this node's disk space has changed, or if there is a new leader.
  *
- * A follower reports to the leader, because the leader must know the followers' free space before
- * it accepts writes.  The leader reports only while a write is waiting for space.  It then sends
- * `wanted_bytes` to all followers, so that they allocate disk space for that write too. */
+ * A follower sends the report to the leader, which must know the followers' free space before it
+ * accepts writes.
+ *
+ * The leader sends a report only if a write is waiting for space.  That report goes to all
+ * followers, and asks them to allocate `wanted_bytes` of disk space for the write. */
 static void report_space(struct node *node)
 {
     struct probes *probes = node->probes;
@@ -355,9 +359,10 @@ void probes_run(struct node *node)
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     probes->check_ms = now_ms + every_ms;
-    /* A node outside the configuration normally sends no status reports.  But a node that is being
-     * removed may still campaign, and the cluster may need it to win.  Such a node keeps sending
-     * reports, because they measure the round-trip times from which it computes its timeouts. */
+    /* A node that is not in the configuration normally sends no status reports.  One exception is a
+     * node whose removal is not committed yet.  That node may still campaign, because it may be the
+     * only one that can be elected (may_campaign).  Its election timeout depends on round-trip
+     * times, and the status reports are what measures those times. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
     if (self < 0 && !campaigns && !node->modes.stateless && !node_is_witness(node))
         return;

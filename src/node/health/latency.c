@@ -38,9 +38,9 @@ enum {
     /* If a log write takes this long, this node's disk counts as stalled, even if the other members
      * are slow too. */
     HUNG_MS = 2 * WRITE_MAX_MS,
-    /* This node's disk counts as stalled if a log write takes this many times as long as a majority
-     * of the voters needs.  This applies only once the entries being written are committed, which
-     * shows that the other disks work. */
+    /* This node's disk counts as stalled if a log write is still pending although the other voters
+     * have committed its entries.  The write must also have taken at least this many times as long
+     * as the majority's recent writes. */
     STALL_TIMES = 4,
     /* A disk counts as stalled only after this many election timeouts.  If the disk pauses for less
      * time, waiting for it costs less than changing the leader. */
@@ -49,12 +49,14 @@ enum {
      * That leaves time for an election, for the writes queued before the request, and for the
      * request's own commit. */
     REQUEST_TIMES = 8,
-    /* A node tells its peers how long a disk stall might keep it from sending messages.  It
-     * estimates that time as its recent waits for the disk, multiplied by this factor.  The factor
-     * is large because even a brief stall lasts far longer than an ordinary read. */
+    /* A node tells its peers how long a disk stall might keep it from sending messages.  Its
+     * estimate is the total time that it has recently waited for disk reads, multiplied by this
+     * factor.  The factor is large because those reads were probably ordinary ones, and a stalled
+     * read takes far longer. */
     HICCUP_TIMES = 100,
-    /* The product of the recent disk waits and HICCUP_TIMES is capped at this value.  A node whose
-     * state does not fit into memory always announces a possible stall of at least this length. */
+    /* The cap on the estimate that is computed with HICCUP_TIMES.  If the state does not fit into
+     * memory, any read may have to wait for the disk, so the node skips the computation and uses
+     * this value as its estimate. */
     HICCUP_MS = 700,
     /* A node tells its peers how long it may fall silent while it waits for its disk.  It announces
      * at least PEAK_WAIT_TIMES times its longest recent wait, but never more than PAUSE_MAX_MS. */
@@ -70,8 +72,9 @@ struct latency {
     uint64_t peak_write_ms;
     /* The longest time that one loop iteration has recently waited for the disk. */
     uint64_t peak_wait_us;
-    /* How much of the event loop's waiting for the disk no longer counts as recent.  The recent
-     * waiting time is the total waiting time (latency_page_wait_us) minus `forgotten_us`. */
+    /* latency_page_wait_us is the total time that the event loop has ever waited for the disk.
+     * Subtracting `forgotten_us` from that total leaves the recent waiting time.  decay() raises
+     * `forgotten_us` so that old waits fade. */
     uint64_t forgotten_us;
     /* The time of the next run of decay().  That function lets old measurements fade: it reduces
      * `peak_write_ms`, `peak_wait_us` and the total of the recent disk waits. */
@@ -110,8 +113,8 @@ static uint64_t recent_waits_us(const struct node *node)
 uint32_t latency_pause_ms(const struct node *node)
 {
     uint64_t ms = min_u64(recent_waits_us(node) * HICCUP_TIMES / 1000, HICCUP_MS);
-    /* If the state is larger than memory, the next read may have to wait for the disk, even if no
-     * recent read had to. */
+    /* If the state is larger than memory, any read may have to wait for the disk, even if no recent
+     * read had to.  So announce a pause of at least HICCUP_MS, whatever the recent waits were. */
     if (node->state->exceeds_memory)
         ms = HICCUP_MS;
     ms = max_u64(ms, PEAK_WAIT_TIMES * node->latency->peak_wait_us / 1000);
@@ -152,10 +155,10 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
             writes[i] = trips[i] = UNKNOWN;
         }
     }
-    /* The timeouts are derived from the round-trip time to a majority.  If a nearby witness (a
-     * voter without data) completed that majority, the timeouts would be so short that a distant
-     * node with data would always look late.  So treat each witness as being as far away as the
-     * most distant voter. */
+    /* The timeouts are derived from the round-trip time to the nearest majority.  Suppose that this
+     * node and a nearby witness (a voter without data) form a majority, and the other node with
+     * data is far away.  The timeouts would then be too short for that distant node.  So treat each
+     * witness as being as far away as the most distant voter. */
     for (uint32_t i = 0; i < members->n; i++) {
         if (!members->at[i].witness)
             continue;
@@ -194,8 +197,8 @@ static uint64_t tolerated_ms(const struct node *node, uint64_t majority_ms)
 {
     uint64_t ms = max_u64(STALL_MIN_TIMEOUTS * (uint64_t)node->config.election_max_ms,
                           STALL_TIMES * majority_ms);
-    /* Allow more time if the state is larger than memory, because a log write may then have to read
-     * pages from the disk first. */
+    /* A state that is larger than memory can push the log's pages out of the page cache.  A log
+     * write must then read those pages back first, so allow it more time. */
     return node->state->exceeds_memory ? ms + PAUSE_MAX_MS : ms;
 }
 
@@ -213,10 +216,10 @@ static void check_disk(struct node *node, uint64_t now_ms)
 {
     struct pending_write oldest = log_writer_oldest(node, now_ms);
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
-    /* Below, this node's disk is compared with `peak_write_ms`, the longest time that a majority
-     * has recently needed for a write.  If the oldest pending write is still uncommitted after
-     * `age_ms`, the majority is taking at least that long too.  So raise `peak_write_ms` to
-     * `age_ms`. */
+    /* Below, this node's disk counts as stalled if it is much slower than `peak_write_ms`, the
+     * longest time that a majority has recently needed for a write.  A write that is still
+     * uncommitted has already taken the majority `age_ms`.  Count that time in the peak, so that
+     * this disk is not blamed for a delay that the majority has too. */
     if (!committed)
         update_peak(node->latency, oldest.age_ms);
     uint64_t limit_ms = tolerated_ms(node, node->latency->peak_write_ms);

@@ -190,9 +190,10 @@ static bool is_better(struct rank a, struct rank b)
 /* Returns true if a leadership transfer has failed in this term, and `member` has been silent ever
  * since.  The caller must treat such a member as down.
  *
- * A transfer silences its target if the target's disk is hung: the target cannot store its new
- * term, and stops answering.  With three voters, a second transfer that failed in this way would
- * leave the leader without a majority. */
+ * The member may have been the transfer's target, and have a hung disk.  Such a target cannot store
+ * its new term, and stops answering.  With three voters, a second transfer could silence the other
+ * follower too, and leave the leader without a majority.  Counting the first target as down keeps
+ * the leader from taking that risk. */
 static bool is_silent_since_failure(const struct node *node, const struct raft_progress *member)
 {
     const struct leadership *l = node->leadership;
@@ -272,14 +273,14 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     return to;
 }
 
-/* Returns true if this node should leave the leadership to another voter.  That is the case if this
- * node's links drop large messages, so that its entries cannot reach a majority, while the other
+/* Returns true if this node should neither lead nor campaign for now, because its links drop large
+ * messages.  That applies only if this node's entries cannot reach a majority, while another
  * voter's entries could.
  *
- * A leader then steps down, with a growing delay between repeated attempts.  A follower holds back
- * only for one election timeout after it has lost its leader.  The other voter may be unable to
- * win, because a witness (a voter without data) refuses candidates whose log is behind.  Holding
- * back for ever could then leave the cluster without a leader. */
+ * A leader steps down, and waits longer each time before it does so again.  A follower refrains
+ * from campaigning while it has a leader, and for one election timeout after losing the leader.
+ * Then it campaigns after all, because the other voter may be unable to win: a witness (a voter
+ * without data) refuses candidates whose log is behind. */
 static bool yields_for_links(struct node *node)
 {
     struct backoff *backoff = &node->leadership->step_down;

@@ -123,9 +123,9 @@ static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
     if (verdict != record->verdict)
         record->verdict_ms = now_ms;
     record->verdict = verdict;
-    /* This check has no timer of its own.  It runs when the leader wakes up to send a heartbeat.
-     * Schedule it only half a heartbeat interval ahead, so that it is certain to be due at the next
-     * heartbeat. */
+    /* This check has no timer of its own, and relies on the leader waking up for each heartbeat.
+     * If it were due a whole heartbeat interval from now, it could just miss the next heartbeat.
+     * So use half an interval. */
     record->check_ms = now_ms + node->config.heartbeat_ms / 2;
 }
 

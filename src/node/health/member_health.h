@@ -14,9 +14,9 @@
 /* Returns the health that this node reports to the other members: the worst condition that
  * applies. */
 enum health health_own(const struct node *node);
-/* Returns the health of the member `id`, or HEALTH_DOWN if the member is unknown or silent.  Only
- * the leader can tell that a member lags.  On a follower, the result is the health that the member
- * has reported about itself. */
+/* Returns the health of the member `id`, or HEALTH_DOWN if the member is unknown or silent.  A
+ * follower knows only what the member has reported about itself.  The leader also sees the member's
+ * replication progress, so it can return HEALTH_BEHIND for a member that reports itself healthy. */
 enum health health_of(const struct node *node, raft_id id);
 
 /* On the leader, checks whether each follower keeps up with the log. Does nothing on other

@@ -49,8 +49,8 @@ static const char ENABLED[] = "enabled";
 
 struct repair {
     bool in_progress;
-    /* True if this repair is not due to damage.  The node discarded an intact state to make disk
-     * space for a snapshot. */
+    /* True if the node is fetching a new state although its old one was not damaged.  The node
+     * threw the old state away only to make disk space for a snapshot. */
     bool is_replacement;
     bool ending; /* True once the write that records the end of the repair has begun. */
     uint64_t completed, completed_at_start;
@@ -197,8 +197,10 @@ void repair_start(struct node *node)
     node->auth_enabled = node->repair->saved_auth;
     node->repair->in_progress = true;
     node->repair->is_replacement = node->state->discarded;
-    /* Record in the log's `meta` table that a repair has begun.  The log's writes finish in order,
-     * so the record is durable before any snapshot is installed. */
+    /* Record in the log's `meta` table that a repair has begun.  Without this record, a node that
+     * restarts just after installing the snapshot could serve clients before it has caught up.
+     * There is no need to wait for the write: the installation waits for a later log write, and log
+     * writes finish in order. */
     save_progress(node, node->repair->completed, node->state->discarded ? REPLACING : IN_PROGRESS);
     log_warn("repairing the state from another member; until then this node serves no clients",
              "peers=%u log_first_index=%" PRIu64, node->n_peers, raft_first_index(node->raft));

@@ -22,9 +22,9 @@
 MUST_CHECK enum err repair_boot(struct node *node, char *message);
 /* Begins a repair if the state is damaged. Call after apply_start. */
 void repair_start(struct node *node);
-/* Saves the members' addresses, and whether authentication is enabled, in the log store if they
- * have changed.  The state normally holds these facts, but a repair needs them when the state is
- * damaged. */
+/* Keeps a copy of two facts up to date in the log store: the members' addresses, and whether
+ * authentication is enabled.  A repair needs these facts, and cannot read them from a damaged
+ * state. */
 void repair_tick(struct node *node);
 /* Ends the repair of a damaged state, once the node has caught up with the leader's log. */
 void repair_run(struct node *node);

@@ -27,8 +27,8 @@ enum {
 struct scrub {
     struct snapshot_job job, end_job;
     bool running, ending;
-    /* The start time of the running scrub (a full check of the state).  If none is running, the
-     * time at which the last scrub ended or, before the first scrub, at which the node started. */
+    /* The time at which a scrub (a full check of the state) last started or ended.  Before the
+     * first scrub, this is the time at which the node started. */
     uint64_t since_ms;
     /* The next scrub (a full check of the state) begins at most this long after `since_ms`, even if
      * the configured interval is longer. */

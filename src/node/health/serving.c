@@ -13,9 +13,9 @@
 #include <holdfast/raft.h>
 
 enum {
-    /* A node reports that it is not ready if its state lags behind the leader's by more than the
-     * timeout of a read.  If the configured timeout is shorter than this value, the check uses this
-     * value instead.  It equals the client's default --timeout. */
+    /* A node reports that it is not ready if its state lags too far behind the leader's.  The
+     * tolerated lag is the timeout of a read, but at least this many milliseconds.  The number
+     * matches the client's default --timeout. */
     LAG_TOLERATED_MIN_MS = 5000,
     /* A follower learns that its data is current only by exchanging heartbeats and replies with the
      * leader, so even a healthy follower seems to lag a little.  To allow for that, is_lagging adds

@@ -8,12 +8,12 @@
 #include <holdfast/err.h>
 #include <holdfast/obstacle.h>
 
-/* A gate is a check that decides whether the node refuses a request.  All gates are open while the
- * node can serve.  Each reason why the node cannot serve closes zero or more gates, and a request
- * fails at a closed gate.
+/* A gate is a point at which the node may refuse a request.  All gates are open while the node can
+ * serve.  When it cannot, the reason decides which gates close (RULES in serving.c).  For example,
+ * a stopping node closes GATE_DATA.  A request fails at a closed gate.
  *
- * If the node cannot serve but the gate is open, the request waits until the node can serve again.
- * A stale read does not wait, and is answered at once. */
+ * Some reasons, such as an unknown leader, close no gate.  Requests then wait until the node can
+ * serve again, except for stale reads, which are answered at once. */
 enum gate {
     /* Checked for each new request of a local client, except for status requests and member
      * changes. */

@@ -169,7 +169,8 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
     bool removes_last_voter = change->type == MEMBER_REMOVE && configs_is_sole_voter(node) &&
                               change->id == node->config.identity.id;
     /* Two errors may go away after a short wait:
-     *   - ERR_QUORUM_AT_RISK, because the voters that have not answered may still do so.
+     *   - ERR_QUORUM_AT_RISK, because the voters that have not answered may still do so.  Waiting
+     *     cannot help if the change removes the only voter.
      *   - ERR_MEMBER_EXISTS, if a learner has just lost its disk and is rejoining under a new id.
      *     Its old membership has the same address, and conflicts with the new one until the leader
      *     notices that the old member is down. */
@@ -296,10 +297,11 @@ void change_new_leader(struct node *node)
         bool any_other = op->change.request->type == MEMBER_LEAD && op->change.request->id == 0;
         if (!lost || node->leader == 0)
             continue;
-        /* Most requests start over with the new leader.  But a request for a leadership transfer
-         * that names no target (`any_other`) is already fulfilled, and repeating it would move the
-         * leadership again.  Put it in the stage CHANGE_TRANSFERRING, where check_transfer sees the
-         * new leader and reports success. */
+        /* Most requests start over with the new leader.  The exception is a request to move the
+         * leadership to any other member (`any_other`).  The leader has just changed, which is all
+         * that this request wanted, and repeating it would change the leader again.  So put it in
+         * the stage CHANGE_TRANSFERRING, where check_transfer sees the new leader and reports
+         * success. */
         op->change.stage = any_other ? CHANGE_TRANSFERRING : CHANGE_WAITING;
         op->change.old_leader = op->change.forwarded.leader;
     }

@@ -16,8 +16,9 @@ void change_expire(struct node *node, uint64_t now_ms);
 /* Call when the leader has changed. Requests that the old leader was handling start again with the
  * new leader. */
 void change_new_leader(struct node *node);
-/* Call if the forwarded request with the id `request` has certainly not been sent to the node `to`.
- * The request is then forwarded again. */
+/* Call when this node has tried to forward a request to the node `to`, but the message has
+ * certainly never left this node.  `request` is the id in that message.  The request goes back to
+ * waiting, and is tried again. */
 void change_on_unsent(struct node *node, raft_id to, uint64_t request);
 void change_on_reply(struct node *node, raft_id from, const struct frame *frame);
 

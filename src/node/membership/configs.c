@@ -173,8 +173,8 @@ static void update_peers(struct node *node)
     for (uint32_t i = node->configs->n; i-- > 0;) {
         add_member_peers(node, &node->configs->at[i].configuration);
         if (node->configs->at[i].index == node->config.identity.recovered_at)
-            /* `holdfast recover` wrote this configuration. The members of earlier configurations
-             * belong to the old cluster. */
+            /* `holdfast recover` wrote this configuration.  Stop here, because earlier
+             * configurations list the members of the old cluster. */
             break;
     }
     for (uint32_t i = 0; i < n; i++) {

@@ -68,9 +68,9 @@ bool configs_is_sole_voter(const struct node *node);
 /* Looks for the name and addresses that the member `id` has announced, in the log entries that were
  * not yet applied at startup.  Returns false if those entries contain no such announcement.
  *
- * A crash can lose the effects of the most recently applied entries, and the node cannot apply
- * those entries again until there is a leader.  Until then, this function is the way to learn the
- * names that they contain. */
+ * After a crash, the state may lack a recent announcement that is still in the log.  The node
+ * cannot apply that entry again until there is a leader.  This function lets the node show the
+ * member's name in the meantime. */
 bool configs_find_announcement(const struct node *node, raft_id id, struct member_info *out);
 /* Returns the incarnation, the random id of a data directory, that the log records for the member
  * `id`. Returns 0 if none is recorded. */

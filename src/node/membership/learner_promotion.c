@@ -26,10 +26,10 @@ enum { LEARNER_TIMEOUT_MS = 10 * 60 * 1000 };
 
 struct promotion {
     uint64_t next_ms;
-    /* Before promoting a learner, the leader checks that a majority of the voters is alive, both
-     * with and without the change.  A voter counts as alive once it has stored the log entry at the
-     * index `proof`.  An old entry says little about who is alive now, so the leader switches to a
-     * new entry at the time `proof_until_ms`. */
+    /* Before promoting a learner, the leader checks that a majority of the current voters is alive,
+     * and a majority of the future voters too.  A voter proves that it is alive by storing the new
+     * log entry at the index `proof`.  That proof expires at `proof_until_ms`, and the next check
+     * then uses a newer entry. */
     raft_index proof;
     uint64_t proof_until_ms;
 };

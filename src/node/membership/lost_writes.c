@@ -90,14 +90,14 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
     peers_send(node, reply->to, LANE_BULK, true, &frame);
 }
 
-/* Returns the index up to which this node still has what it acknowledged in `term`.  If the leader
- * holds a receipt (a signed acknowledgement) from this node for a higher index, this node has lost
- * entries.
+/* Returns the highest index that this node can have acknowledged in `term`, judging by what it
+ * stores now.  If the leader shows it a receipt (a signed acknowledgement) for a higher index, this
+ * node has lost data.
  *
- * Normally the result is the last index of the log.  A witness stores no entries, only a last index
- * and term, and the leader's first heartbeat raises that index, which would hide a loss.  So a
- * witness uses `highest`: the index and term that it had at startup, or that it has acknowledged
- * since. */
+ * Normally that bound is the last index of the log.  A witness has no log, and stores only a last
+ * index and term.  Heartbeats raise that stored index, which would hide a loss.  So a witness uses
+ * `highest`, which starts at the stored position and rises only when the witness acknowledges
+ * entries.  If `highest` is from another term, the bound is 0. */
 static raft_index receipt_bound(const struct node *node, raft_term term)
 {
     if (!node_is_witness(node))
@@ -117,12 +117,14 @@ static void stop(struct node *node, const char *what)
     node->host.refused(node->host.arg, why);
 }
 
-/* Loads the data directory's secret key, or creates it.
+/* Loads the data directory's secret key, or creates it.  Also stops the node if an earlier run has
+ * recorded that it lost writes.
  *
- * A follower uses the key to sign receipts for the entries that it acknowledges.  The leader later
- * sends a receipt back, so that the follower notices if its directory was replaced by an old copy.
- * The old copy needs the same key to verify the receipt.  So a new key is written to disk now,
- * before any receipt is sent. */
+ * A follower uses the key to sign a receipt whenever it acknowledges entries.  Suppose that its
+ * directory is later replaced by an old copy.  The leader sends the receipt back, and the follower
+ * sees that it has acknowledged entries that it no longer has.  But the follower can verify the
+ * receipt only if the old copy already contains the key.  So a new key is saved at startup, before
+ * any receipt is sent. */
 void lost_load(struct node *node)
 {
     char text[META_TEXT_MAX];

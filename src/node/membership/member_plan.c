@@ -85,9 +85,11 @@ static enum err check_majority(const struct node *node, struct plan *plan,
  * the leader tests the disks with a no-op entry.  Every member, even a witness, must write to its
  * disk before it acknowledges the no-op.
  *
- * `proof` is the first log index after the change was requested.  A no-op or configuration at or
- * after that index already serves as the test.  A new no-op also waits until the previous no-op or
- * configuration is committed, and at most one log write is pending. */
+ * `proof` is the first log index after the change was requested.  The function appends nothing in
+ * these cases:
+ *   - The log has a no-op or configuration at or after `proof`.  That entry serves as the test.
+ *   - The previous no-op or configuration is not committed yet.
+ *   - More than one log write is pending. */
 void plan_append_noop(struct node *node, raft_index proof)
 {
     static const enum raft_kind noop = RAFT_NOOP;
@@ -97,18 +99,19 @@ void plan_append_noop(struct node *node, raft_index proof)
                   NULL);
 }
 
-/* A voter counts toward a majority only if its health is no worse than `worst`.  That threshold is
- * relaxed if most of the current voters are unhealthy themselves.  Otherwise no voter would count
- * in a cluster whose disks are all full, and its members could not be replaced one by one. */
+/* A voter normally counts toward a majority only if its health is HEALTH_DEFRAGMENTING or better.
+ * But if all disks are full, no voter would count, and the operator could not replace the members
+ * one by one.  So if most current voters are less healthy than that, accept the health that a
+ * majority of them does reach. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof)
 {
     const struct configuration *current = configs_current(node);
     enum health worst = health_of_majority(node, &current->members);
     if (worst < HEALTH_DEFRAGMENTING)
         worst = HEALTH_DEFRAGMENTING;
-    /* The full check needs a no-op entry, which each voter must store to prove that its disk works.
-     * Before appending that entry, check that the new voters are healthy enough at all.  Without
-     * this early check, a promotion that cannot succeed would append a no-op on every attempt. */
+    /* First check only the health of the new voters (a `proof` of 0).  The checks after this one
+     * also test the voters' disks, for which the leader appends a no-op entry.  Without the first
+     * check, a promotion that cannot succeed would append a no-op on every attempt. */
     enum err err = check_majority(node, plan, &plan->to, worst, 0);
     if (err != OK)
         return err;
@@ -121,8 +124,9 @@ enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proo
  * data.  Commits may depend on a voter, so a voter without space could block all writes of the
  * cluster.
  *
- * The learner's `charge_limit` says how much data it can store.  That limit already leaves room for
- * the reserve that deletes need. */
+ * `charged` is a running total of the disk space that the writes so far may have used.  The learner
+ * reports, as `charge_limit`, how high that total may rise before its disk is full.  No margin for
+ * deletes is added here, because `charge_limit` already allows for them. */
 bool plan_is_promotable(const struct node *node, raft_id id)
 {
     if (health_of(node, id) > HEALTH_FULL)

@@ -35,9 +35,10 @@ bool plan_is_promotable(const struct node *node, raft_id id);
  * returns an error and sets plan->why. */
 enum err plan_change(struct node *node, struct plan *plan, const struct member_change *change);
 /* Initialises a plan that raises the cluster version (MEMBER_FINALIZE).  Each member states in its
- * messages which version it supports.  Only messages received after `asked_ms`, the time of the
- * request, count.  If some member has sent none yet, sets `*awaits_answers`, and the caller may try
- * again later. */
+ * messages which version it supports.  An old message proves nothing, because the member may have
+ * restarted with another release since.  So every member must have sent a message after `asked_ms`,
+ * the time of the request.  If one has not, sets `*awaits_answers`, and the caller may try again
+ * later. */
 enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
                        bool *awaits_answers);
 /* Checks that the cluster has a working majority both before and after the membership change.  A
@@ -45,12 +46,13 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
  * appended after the change was requested.  Returns ERR_QUORUM_AT_RISK until a healthy majority of
  * the current voters and a healthy majority of the new voters have stored that entry. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index proof);
-/* Appends a no-op entry as a test: a later plan_check_quorum looks at which members have stored it.
- * `proof` is the first log index after the arrival of the membership request.
+/* Appends a no-op entry to find out which members are alive: plan_check_quorum later checks which
+ * of them have stored it.  `proof` is the index of the first entry that is appended after the
+ * membership request has arrived.
  *
- * No test entry is needed if the log already has a no-op or configuration entry at or after
- * `proof`.  The function also does nothing while an earlier no-op or configuration entry is
- * uncommitted, or while more than one log write is pending. */
+ * Does nothing if a no-op or configuration entry at or after `proof` already serves that purpose.
+ * The append is also put off while an earlier such entry is uncommitted, or while more than one log
+ * write is pending.  The caller must then call again. */
 void plan_append_noop(struct node *node, raft_index proof);
 bool plan_has_learner_at(const struct node *node, const char *raft_addr);
 /* If the plan removes this node, which is the leader, starts a leadership transfer first.  That

@@ -69,12 +69,12 @@ static bool has_other_incarnation(const struct node *node, const struct envelope
     return recorded != 0 && recorded != raft_incarnation_of(envelope->incarnation);
 }
 
-/* Returns true if another voter has the address `raft_addr` in the log's newest configuration.
- * Address changes that are not in that configuration are ignored.
+/* Returns true if the log's newest configuration lists `raft_addr` as the address of a voter other
+ * than this node.
  *
- * Callers use this function to recognize a peer as one of the voters by its address.  This node's
- * own address must not count.  A peer that reports the same address is merely misconfigured, for
- * example with "localhost" on two machines. */
+ * Callers use this function to recognize a peer as one of the voters by its address.  A peer that
+ * reports this node's own address is not a voter, but merely misconfigured.  For example, two
+ * machines may both call themselves "localhost". */
 static bool is_logged_address_of_other_voter(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
@@ -107,17 +107,19 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
 static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
-    /* The sender belongs to another cluster, but treats this node as a member.  If this node has
-     * founded a cluster alone, that may have been an accident: a member that loses its disk and
-     * restarts with its old flags can do so.  To find out, contact the sender.  Its refusal will
-     * say whether its cluster still lists this node (see refusals_take). */
+    /* The sender belongs to another cluster, but treats this node as a member.  The sender may be
+     * right: a member that loses its disk and restarts with its old flags can found a one-node
+     * cluster by accident.  So if this node has founded its cluster alone, send the sender a
+     * message.  The sender will refuse that message, and its reason will say whether its cluster
+     * still lists this node (see refusals_take). */
     if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
     else if (refusals_is_lone_founder(node))
         add_unknown_peer(node, envelope);
-    /* The sender belongs to another cluster, but our cluster may still list it as a member.  Either
-     * we know the sender's id, with a different data directory.  Or the sender has a new id, but
-     * runs at the address of one of our voters. */
+    /* The sender belongs to another cluster.  Check whether it has taken the place of one of our
+     * members.  There are two signs:
+     *   - It has a member's id, but not the data directory that we recorded for that member.
+     *   - It runs at the address of one of our voters. */
     if (has_other_incarnation(node, envelope) ||
         (!configs_bootstrapping(node) &&
          is_logged_address_of_other_voter(node, envelope->raft_addr))) {
@@ -160,18 +162,19 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
 /* If the message's sender was removed from the cluster, writes the reason for refusing it to `why`
  * and returns true.
  *
- * The function ignores whom the message was addressed to.  All members that the sender knew may
- * have been replaced by now.  If only those members could tell the sender of its removal, it would
- * never find out. */
+ * This applies even if the message is addressed to another member.  The members that the sender
+ * knew may all have been replaced by now.  The sender can then learn of its removal only from the
+ * new nodes at their addresses. */
 static bool refuse_removed(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct peer *peer = peers_find(node, envelope->from);
     if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
         return false;
     /* The sender has the id of a removed member, but may be a current voter that has lost its disk.
-     * A node with an empty data directory derives its id from its address, and so gets the id of
-     * the first member that had this address.  So if a current voter is listed at the sender's
-     * address, report the changed data directory, not a removal. */
+     * Suppose that a founding member was removed, and a new voter took over its address.  If that
+     * voter restarts with an empty data directory, it derives its id from the address, and so gets
+     * the removed member's id.  So if a current voter is listed at the sender's address, report a
+     * changed data directory, not a removal. */
     if (is_logged_address_of_other_voter(node, envelope->raft_addr))
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory", REPLACED,

@@ -1,5 +1,5 @@
-/* refusals.c - decides whether to believe a peer that rejects this node's messages because this
- * node was supposedly removed or replaced. refusals.h has the rules. */
+/* refusals.c - a peer may reject this node's messages, and claim that this node was removed or
+ * replaced.  This file decides whether to believe that claim.  refusals.h has the rules. */
 #include "refusals.h"
 
 #include "../modes.h"
@@ -36,9 +36,11 @@ bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster)
  * There are two such cases:
  *
  *   - The cluster is still forming, and was not restored from a backup.
- *   - This node has founded a cluster alone, and its state shows no write to a key, and no role
- *     or token.  After a restart, the node must catch up first, because its log may hold writes
- *     that its state does not show yet. */
+ *   - This node has founded a cluster alone, no key was ever written, and there is no role or
+ *     token.
+ *
+ * The second case is judged from the state.  Just after a restart, the log may hold writes that the
+ * state does not show yet.  So that case counts only once the node has caught up. */
 static bool has_no_data(const struct node *node)
 {
     if (configs_bootstrapping(node))
@@ -56,9 +58,11 @@ static bool refuses(const struct node *node, const struct peer *peer)
 /* Returns true if `peer` counts as a voter when we check whether a majority of the voters has
  * rejected this node as removed or replaced.
  *
- * The last configuration that a removed node receives may be the joint one that removes it.  So the
- * check uses only the new voters of a joint configuration, as if the change had finished.  A node
- * that has lost its state has no configuration, and counts every member that it remembers. */
+ * In a joint configuration, only the new voters count.  A removed node may never receive the
+ * configuration that ends the change, so it acts as if the change had already finished.
+ *
+ * A node that has lost its state has no configuration, and counts every member that it
+ * remembers. */
 static bool counts_as_voter(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -113,8 +117,9 @@ enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **w
      * peer's cluster still lists this node as a member.
      *
      * That is normal after `holdfast recover` or `restore` on this node, so we usually ignore it.
-     * But if this node has no data, or has founded a cluster alone, it may have lost its disk and
-     * started afresh.  Then we treat REFUSAL_KNOWN like REFUSAL_REPLACED. */
+     * But a node that has no data, or has founded a cluster alone, may have lost its disk and
+     * started a second cluster by mistake.  Such a node must not keep serving, so it treats
+     * REFUSAL_KNOWN like REFUSAL_REPLACED. */
     bool says_replaced = begins_with(*why, REFUSAL_REPLACED) ||
                          ((is_founder || is_empty) && begins_with(*why, REFUSAL_KNOWN));
     if (peer == NULL || !(says_removed || says_replaced))

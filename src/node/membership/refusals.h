@@ -42,11 +42,11 @@ enum refusal_outcome {
  * account (see the table at the top of this file).  If the result is REFUSAL_PROVES_REMOVAL, `*why`
  * is advanced past its first word, "removed". */
 enum refusal_outcome refusals_take(struct node *node, raft_id by, const char **why);
-/* Call regularly.  Does nothing unless this node is *disputed*.  A node is disputed while a peer in
- * another cluster rejects its messages, because the node is supposed to be a member of that other
- * cluster.  A disputed node serves no clients.
+/* Ends the *disputed* mode once its cause is gone.  Call regularly.
  *
- * This function contacts the rejecting peers every second.  Once no peer has rejected this node for
+ * A node becomes disputed, and stops serving clients, when a peer rejects it with "you are a member
+ * of my cluster, but you are running in another one".  While the node is disputed, this function
+ * contacts the rejecting peers every second.  Once no peer has rejected the node for
  * REFUSAL_VALID_MS, the node serves clients again. */
 void refusals_run(struct node *node);
 

@@ -31,22 +31,22 @@
 static const char LINEAGE_WORD[] = "; lineage ", DRILL_ROW[] = "drill";
 
 struct split {
-    /* The time that this node has spent without a leader is counted from this moment at the
-     * earliest.  It is set when the process starts, and again when the node stops being fenced
-     * (barred from serving clients; see split_guard.h). */
+    /* The time at which the process started, or at which the node last stopped being fenced (barred
+     * from serving clients; see split_guard.h).  When the node measures how long it has had no
+     * leader, it ignores the time before this moment. */
     uint64_t counting_from_ms;
     /* The time at which this node's current period with a leader began, or 0 if there is no such
      * period.  A change of leader does not end the period.  It ends only when the node has had no
      * leader for longer than an ordinary election takes. */
     uint64_t serving_ms;
-    /* Normally, a node may have to stop serving when it meets a newer cluster that was restored or
-     * recovered from its own.  But if its own cluster kept serving throughout, the recovery was
-     * only a drill (is_drill).  This field identifies the newer cluster of such a drill, so that
-     * this node never stops serving because of that cluster. */
+    /* A newer cluster that this node knows to be only a recovery drill.  A cluster that was
+     * restored or recovered from our data can normally make this node stop serving.  But if our
+     * cluster was serving before the newer one was created, and has served ever since, the recovery
+     * was a drill (is_drill).  The cluster recorded here never makes this node stop serving. */
     struct lineage drill;
     /* `holdfast recover` and `restore` create a new cluster from an old cluster's data, and nodes
-     * of the two may then meet.  This describes the other cluster in this node's latest such
-     * contact.  That cluster may be the old one or the new one. */
+     * of the two clusters may then meet.  `other` is the cluster that this node last met in that
+     * way: the new cluster if this node is in the old one, and vice versa. */
     struct other_cluster other;
     uint64_t other_ms; /* The time of the last contact with `other`, or 0 if there has been none. */
     /* A restore or a recovery creates a newer copy of a cluster.  If a node of such a copy has
@@ -62,8 +62,9 @@ struct split {
      * its cluster running.  If the node has restarted since then, this is the time of the
      * restart. */
     uint64_t fenced_ms;
-    /* When a newer cluster (one restored or recovered from this cluster's data) last answered this
-     * node.  If none has answered, this is the time at which this process started. */
+    /* The time of the last answer from a newer cluster, that is, a cluster that was restored or
+     * recovered from this cluster's data.  Until the first answer, this is the time at which this
+     * process started. */
     uint64_t newer_answer_us;
 };
 
@@ -75,9 +76,10 @@ static void note_other(struct node *node, const char *raft_addr, bool is_newer)
     split->other_ms = node_now(node);
 }
 
-/* Returns the other cluster that this node has run into, or NULL (see split_guard.h).  If this node
- * has stopped serving because of that cluster (`fenced`), the result never expires.  Otherwise it
- * expires after REFUSAL_VALID_MS, or as soon as one of our own members is heard from at the other
+/* Returns the other cluster that this node has run into, or NULL (see split_guard.h).  While this
+ * node has stopped serving because of that cluster (`fenced`), the cluster is always returned.
+ * Otherwise the function returns NULL once the last encounter is out of date: either
+ * REFUSAL_VALID_MS have passed, or one of our own peers has since been heard from at the other
  * cluster's address. */
 const struct other_cluster *split_other_cluster(const struct node *node)
 {
@@ -95,10 +97,11 @@ const struct other_cluster *split_other_cluster(const struct node *node)
 
 /* ---- on a member of the new cluster */
 
-/* This node is refusing a peer from another cluster, with the text in `why`.  The peer may belong
- * to the old cluster from which ours was recovered or restored, and may have to stop serving.  To
- * let the peer find out, append our lineage to `why`: the id of the cluster that the data first
- * came from, and the time of the recovery or restore.
+/* Call when this node refuses a peer from another cluster.  `why` is the text of the refusal.  If
+ * our cluster was made by a recovery or restore, the function appends our lineage to `why`: the id
+ * of the cluster that the data first came from, and the time of the recovery or restore.  From the
+ * lineage, a member of the old cluster learns that ours has replaced it, and that it may have to
+ * stop serving.
  *
  * Nothing is appended while our cluster still waits for its initial members.  Our cluster cannot
  * serve yet, so the old cluster has no reason to stop. */
@@ -119,10 +122,10 @@ void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 /* Returns true if the peer is a voter, and `peer->raft_addr` is the address that the cluster has on
  * record for that voter.
  *
- * The two addresses can differ, because `peer->raft_addr` follows whatever the peer's messages
- * claim.  Those messages may come from a copy of the voter's data directory that was started
- * elsewhere.  A newer cluster at the copy's address does not show that the real voter has left this
- * cluster. */
+ * `peer->raft_addr` is whatever address the peer's messages claim.  Suppose that someone starts a
+ * copy of a voter's data directory on another machine, and later recovers a new cluster from that
+ * copy.  Without this check, this node would conclude that the voter has moved to the new cluster,
+ * although the real voter is still in ours. */
 static bool is_voter_at_configured_address(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -167,13 +170,15 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
     split_run(node);
 }
 
-/* `holdfast recover` or `holdfast restore` has created a newer cluster from this cluster's data.
- * Returns true if this cluster has been serving since before the newer one was created.  This
- * cluster then never lost its majority, so the recovery was only a drill.
+/* Call this after finding a newer cluster that `holdfast recover` or `holdfast restore` has made
+ * from this cluster's data.  Returns true if this cluster has been serving since before the newer
+ * one was created.  In that case this cluster never lost its majority, so the recovery was only a
+ * drill, and this node may keep serving.
  *
  * The test compares the wall clocks of two machines, so a wrong clock can make a real recovery look
- * like a drill.  The harm is limited: the test is made only while this cluster is serving anyway,
- * and this node raises an alarm about the newer cluster even in a drill. */
+ * like a drill.  Such a mistake cannot revive a dead cluster, because the test is made only while
+ * this cluster is serving.  And the operator still learns of the newer cluster, because this node
+ * raises an alarm even in a drill. */
 static bool is_drill(const struct node *node)
 {
     const struct split *split = node->split;
@@ -225,14 +230,14 @@ static void end_fence(struct node *node, const char *reason)
 }
 
 /* A newer cluster (recovered or restored from our data) was found at `superseded_at`, the address
- * of one of our voters.  Returns true if our own voter runs at that address again.
+ * of one of our voters.  Returns true if our own voter runs at that address again.  Two things must
+ * hold:
  *
- * The evidence is that the voter has answered one of our status reports, on a connection that this
- * node opened.  An incoming connection would prove nothing, because it can claim any address.
+ * 1. The voter has answered one of our status reports, on a connection that this node opened.  An
+ * incoming connection would prove nothing, because its sender can claim any address.
  *
- * The newer cluster might still be running at another voter's address, and would then keep
- * answering us.  So the voter's answer counts only if the newer cluster had been silent for more
- * than an election timeout by then. */
+ * 2. That answer came more than an election timeout after the newer cluster's last answer.
+ * Otherwise the newer cluster might still be running, at the address of another of our voters. */
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
@@ -270,24 +275,26 @@ static void review_fence(struct node *node)
         node->split->superseded_at[0] = '\0';
         node->modes.abstains = false;
     } else if (does_majority_serve(node)) {
-        /* Serve again, but leave `abstains` set, so that this node does not vote yet.  The restored
-         * or recovered cluster may still be running, and this node must not help to elect a new
-         * leader alongside it.  split_run clears `abstains` once this node itself has seen a stable
-         * leader. */
+        /* This node's cluster still has a leader, so serve again.  But leave `abstains` set, so
+         * that this node does not vote yet.  A newer cluster, made by a restore or a recovery, may
+         * be running too.  If our leader fails now, this node must not help to elect another, or
+         * both clusters would go on accepting writes.  split_run clears `abstains` once this node
+         * itself has seen a stable leader. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }
 
 /* `holdfast recover` or `restore` may have replaced this node's cluster by a newer one.  Once this
  * node has met such a newer cluster, this function decides whether the node keeps serving, or is
- * fenced (stops voting and serving).
+ * fenced (stops voting and serving).  split_guard.h has the full rules.
  *
- * The node keeps serving only if its own cluster is evidently still in use.  That takes two
- * conditions, where T is the longest time that an election may take:
- *   - Its cluster has had a leader for at least T.  A more recent leader proves nothing: the old
- *     members may have just come back from the outage that led to the recovery.
- *   - There is still a leader T after the node first met the newer cluster.  This rules out a
- *     dead leader whose absence this node has not noticed yet.
+ * The node keeps serving only if its own cluster is still in use.  Knowing a leader does not prove
+ * that, for two reasons.  T is the longest time that an election may take.
+ *   - The old members may have just come back from the outage that led to the recovery, and
+ *     elected a leader.  So the cluster must have had a leader for at least T, or since before
+ *     the recovery.
+ *   - The leader may have died, and this node may not have noticed yet.  So after meeting the
+ *     newer cluster, the node waits for T, and then checks that it still has a leader.
  *
  * This function needs no timer, because the status reports wake the event loop every second. */
 void split_run(struct node *node)

@@ -11,22 +11,23 @@
  * cluster that is older than its own, or unrelated.  It also ignores incoming connections, so a
  * copy of the cluster at other addresses has no effect.
  *
- * The old member then raises an alarm, and follows the first rule that applies.  T is the longest
- * time that an election may take.
+ * A member that has found the new cluster raises an alarm, and follows the first rule that applies.
+ * T is the longest time that an election may take.
  *
  *   1. The old cluster has been serving since before the recovery.  Then the recovery was only
  *      a rehearsal (a *drill*), and the member carries on.
  *   2. The old cluster has had a leader for at least T.  The member carries on.
  *   3. The old cluster has had no leader for at least T.  The member fences itself.
- *   4. Otherwise the leader is new or unknown.  The member stops voting.  If the member is
- *      itself the new leader, it fences itself.
+ *   4. Otherwise it is too early to tell, and the member stops voting for now.  But if the
+ *      member is itself the old cluster's leader, it fences itself.
  *
- * If rule 1 still applies T after the first refusal, and there is a leader, the member records the
- * drill on disk.  That new cluster can then never cause a fence.
+ * The member checks rule 1 again once it has known of the new cluster for T.  If the rule still
+ * applies and there is a leader, the member records the drill on disk.  It then never fences itself
+ * because of that new cluster.
  *
- * The member also records a fence on disk, because the new cluster may be unreachable at the next
- * start.  The fence ends with `holdfast resume`, or when the other old members show that it was a
- * mistake:
+ * A fenced member stays fenced after a restart, because it might not reach the new cluster a second
+ * time.  It serves again after `holdfast resume`, or when the other old members show that fencing
+ * was a mistake:
  *
  *   - a member of the old cluster answers again at the address where the new cluster was; or
  *   - a majority of the old voters, not counting the fenced member, reports a stable leader. */
@@ -63,11 +64,11 @@ void split_on_refused(struct node *node, raft_id by, const char *why);
 bool split_has_lasting_leader(const struct node *node);
 
 /* A restore or a recovery creates a new cluster from an old one, and both may end up running.  If
- * this node belongs to one of the two and has run into the other, returns the other cluster.
- * Otherwise returns NULL.
+ * this node has recently had contact with the other of the two clusters, returns what it knows of
+ * that cluster.  Otherwise returns NULL.
  *
- * The result goes back to NULL some time after the last contact with the other cluster.  But it
- * stays set for as long as that cluster keeps this node from serving (the node is "fenced"). */
+ * A node that has stopped serving because of the other cluster (is "fenced") always returns that
+ * cluster, however old the last contact is. */
 const struct other_cluster *split_other_cluster(const struct node *node);
 
 #endif

@@ -1,9 +1,9 @@
-/* survivors.c - detects that a new cluster has formed at the addresses of this node's voters, for
+/* survivors.c - detects that the other voters have formed a new cluster without this node, for
  * example after they lost their disks.  This node is then a *survivor*: it still has the earlier
  * cluster's data, which the new cluster lacks.
  *
- * This file also stores the reports with which survivors make themselves known.  survivors.h has an
- * example. */
+ * A survivor reports itself to the nodes of the new cluster.  This file also stores those reports.
+ * survivors.h has an example. */
 #include "survivors.h"
 
 #include "../peers.h"
@@ -64,18 +64,19 @@ static bool is_outsider(const struct node *node, const struct occupant *occupant
 /* `occupant` is the node that answers at the address of one of this cluster's voters.  Returns true
  * if it belongs to a second cluster that should be reported.
  *
- * A cluster that has finished bootstrapping is reported only if it has a leader.  An occupant
- * without a leader may be just one wiped or removed node, which will stop when the members refuse
- * it.  A cluster with a leader is still not reported if it has another id and comes from `holdfast
- * recover` or `holdfast restore` (`has_lineage`).  split_guard.c handles that case. */
+ * Once the occupant has finished bootstrapping, its cluster is reported except in two cases:
+ *   - The occupant has no leader.  It may be just one wiped or removed node, which will stop
+ *     when the members refuse it.
+ *   - Its cluster has another id, and comes from `holdfast recover` or `holdfast restore`
+ *     (`has_lineage`).  split_guard.c handles that case. */
 static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
 {
     if (!is_outsider(node, occupant))
         return false;
     if (occupant->bootstrapping)
-        /* The occupant's cluster is still forming.  It counts as a rival only if it comes from a
-         * restore or a recovery (`has_lineage`).  Such a cluster may be stuck waiting for this node
-         * to join, which the operator should be told. */
+        /* The other cluster is still forming.  Report it only if it comes from a restore or a
+         * recovery (`has_lineage`).  Such a cluster may be stuck waiting for this node to join, and
+         * the operator needs to know that. */
         return occupant->has_lineage;
     bool has_other_id = occupant->cluster != node->config.identity.cluster;
     return occupant->has_leader && !(has_other_id && occupant->has_lineage);
@@ -117,8 +118,9 @@ static void log_alarm(const struct node *node, const struct survivor *survivor)
                   "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
 }
 
-/* Records a report about a survivor.  A survivor is a member of an earlier cluster, and has found
- * that a new cluster now runs at a voter's address.
+/* Records a report that a survivor exists.  A survivor is a node that still has the data of an
+ * earlier cluster, and has found a new cluster running at the address of one of the earlier
+ * cluster's voters.  The survivor may be this node or another.
  *
  * Only the latest report for each survivor's raft address is kept.  The table has room for
  * MEMBERS_MAX survivors, as many as a cluster can have members.  Further survivors are ignored. */
@@ -147,8 +149,9 @@ void node_note_survivor(struct node *node, const struct survivor *survivor)
  *   - Since the report, this node has heard from a member of its own cluster at that address.
  *     So the other cluster's node is no longer there.
  *
- * A bootstrapping node cannot rely on the latter.  It has not recorded the ids of the members' data
- * directories yet, so it would mistake the other cluster's node for a member. */
+ * The second reason does not count while this node is bootstrapping.  This node has then not yet
+ * recorded the ids of the members' data directories, and could mistake the other cluster's node for
+ * a member. */
 static bool is_obsolete(const struct node *node, const struct survivor_report *report)
 {
     const struct survivor *survivor = &report->survivor;
@@ -162,8 +165,9 @@ static bool is_obsolete(const struct node *node, const struct survivor_report *r
     return false;
 }
 
-/* Runs in each iteration of the event loop.  It needs no timer, because the periodic status reports
- * wake the loop every second. */
+/* Drops the obsolete reports, and logs when the alarm about a second cluster has ended.  Runs in
+ * each iteration of the event loop.  Reports expire in time without a timer of their own, because
+ * the node's periodic status messages wake the loop every second. */
 void survivors_run(struct node *node)
 {
     struct survivors *all = node->survivors;

@@ -24,11 +24,12 @@
 #include <holdfast/node.h>
 
 /* Drops outdated reports about survivors (members of an earlier cluster that still have its data).
- * If that ends the alarm `split`, which warns of a second cluster, logs a message. */
+ * These reports are the basis of the alarm `split`, which warns of a second cluster.  The function
+ * logs a message when that alarm ends. */
 void survivors_run(struct node *node);
-/* Returns true if the alarm `split`, which warns of a second cluster, should be raised.  A new
- * cluster may have formed at the addresses of an earlier cluster's voters.  The remaining members
- * of the earlier cluster are called survivors.  The alarm is due if a survivor has recently
+/* Returns true if the alarm `split` should be raised, to warn that two clusters exist.  Suppose
+ * that most voters lose their disks, and restart as a new, empty cluster.  The members that still
+ * have the old data are the survivors.  Both clusters raise the alarm if a survivor has recently
  * reported that the new cluster has a leader. */
 bool survivors_alarm_is_due(const struct node *node);
 /* Copies the known survivors (members of an earlier cluster that still have its data) to `out`,

@@ -29,9 +29,9 @@
 #include <inttypes.h>
 
 enum {
-    /* A node flushes applied changes to disk before the flush interval ends if it has been idle for
-     * a while.  The required idle time is the flush interval divided by IDLE_FLUSH_PART, but at
-     * most IDLE_FLUSH_MS. */
+    /* An idle node flushes its applied changes to disk early, without waiting for the flush
+     * interval to end.  The node counts as idle once it has applied nothing for the flush interval
+     * divided by IDLE_FLUSH_PART, or for IDLE_FLUSH_MS if that is shorter. */
     IDLE_FLUSH_PART = 10,
     IDLE_FLUSH_MS = 500,
     /* A flush with less than SMALL_FLUSH_BYTES of changes counts as small.  Even a small flush
@@ -56,8 +56,8 @@ struct applying {
     /* True if the last iteration of the event loop used up its time budget for applying entries. */
     bool is_behind;
     uint64_t applied_ms; /* The time at which an entry was last applied. */
-    /* The time from which --flush-interval counts: when the last flush ended, or when an entry was
-     * last applied to an empty write buffer. */
+    /* The next regular flush is due --flush-interval after this time.  It is set to the current
+     * time whenever a flush ends, and whenever an entry is applied to an empty write buffer. */
     uint64_t unsaved_ms;
     /* Limits how often an idle node makes a small flush.  The node has an allowance of
      * SMALL_FLUSH_BURST such flushes, and regains one per flush interval.  This is the time at
@@ -244,9 +244,10 @@ uint64_t apply_deadline(const struct node *node)
     return min_u64(idle_deadline(node), applying->unsaved_ms + node->config.flush_ms);
 }
 
-/* The state's file must never get ahead of the local log. A leader may apply an entry that a
- * majority has stored before its own disk has. If that entry were flushed first, a crash would
- * leave a state that is newer than the log. So a flush waits for node->durable. */
+/* The state's file must never get ahead of the local log.  A leader can apply an entry that is not
+ * on its own disk yet, because the followers alone can form a majority.  If the leader flushed that
+ * entry's changes and then crashed, its state would be newer than its log.  So a flush waits until
+ * all of its entries are in the log on disk (`node->durable`). */
 void apply_flush(struct node *node)
 {
     struct applying *applying = node->applying;

@@ -45,9 +45,11 @@ static inline bool node_has_flushed(const struct node *node, raft_index index, u
            statemachine_durable_swept(node->sm) >= revision;
 }
 
-/* Asks the node to flush the entries up to `index` to the state's file as soon as possible.  Also
- * asks it to delete the old versions of keys that the compaction at `revision` has made obsolete,
- * even if clients are still reading them.  Poll node_has_flushed to learn when both are done. */
+/* Asks the node to do two things as soon as possible:
+ *   - Flush the entries up to `index` to the state's file.
+ *   - Delete the old key versions that the compaction at `revision` has made obsolete, even if
+ *     clients are still reading those versions.
+ * Poll node_has_flushed to learn when both are done. */
 static inline void node_demand_flush(struct node *node, raft_index index, uint64_t revision)
 {
     node->demanded_index = max_u64(node->demanded_index, index);

@@ -20,11 +20,13 @@ enum {
     WORK_FLUSH_BYTES = 4 * WORK_BUFFER_BYTES,
 };
 
-/* Thresholds for the memory needed to buffer and flush new changes, not counting the changes of a
- * flush that is already running.  Each threshold is in eighths of --write-buffer. */
+/* Thresholds for the memory that new changes need, both in the write buffer and for their flush.  A
+ * change stops counting as new when its flush begins.  Each threshold is in eighths of
+ * --write-buffer. */
 enum {
-    /* At this size, the node stops deleting compacted versions of keys.  This threshold applies
-     * only while a flush is running. */
+    /* While a flush is running, the node pauses the deletion of compacted versions at this
+     * threshold.  The deletes take up room in the write buffer, and must leave enough for clients'
+     * writes. */
     SWEEP_DURING_FLUSH_EIGHTHS = 3,
     FLUSH_DUE_EIGHTHS = 5, /* At this size a flush is due. */
     /* Applying entries stops when new changes need this many eighths of --write-buffer. */
@@ -41,8 +43,9 @@ static uint64_t rewritten_bytes(const struct node *node, const struct buffer_usa
     return buffer_rewritten_bytes(buffer, &space_last_sample(node)->state);
 }
 
-/* Estimates the memory needed to flush `buffer`.  That is the sum of the buffer itself, the pages
- * that LMDB writes, and the pages that LMDB must read in order to free them. */
+/* Estimates the memory needed to flush `buffer`.  The estimate adds up the buffer itself, the new
+ * pages that LMDB writes, and the existing pages that LMDB rewrites.  If the state is too large for
+ * the page cache, it also includes the pages that LMDB must read in order to free them. */
 static uint64_t memory_bytes(const struct node *node, const struct buffer_usage *buffer)
 {
     uint64_t new_pages_bytes = max_u64(buffer->bytes, buffer->charge);
@@ -53,8 +56,9 @@ static uint64_t memory_bytes(const struct node *node, const struct buffer_usage 
 /* `work` is a budget of processor time for tasks that add changes to the write buffer.  Returns
  * that budget, reduced so that the tasks cannot overfill the buffer.
  *
- * The changes that wait for a flush (`open`) may take only three quarters of --write-buffer.  Once
- * they are being flushed (`sealed`), the last quarter is then still free for new changes. */
+ * Two limits apply.  The changes that wait for a flush (`open`) and those being flushed (`sealed`)
+ * must together fit into --write-buffer.  And `open` alone may take only three quarters of it, so
+ * that there is room for new changes while those are flushed. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -70,8 +74,12 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
 /* Returns how much of the time budget `work` may be spent on a sweep, the deletion of old versions.
  *
  * A sweep's deletes take up room in the write buffer.  If they filled the buffer, clients' writes
- * would wait for one flush after another.  Clients' writes may fill 6/8 of --write-buffer.  A sweep
- * pauses at 5/8, where a flush becomes due, or at 3/8 while a flush is running. */
+ * would wait for one flush after another.  So a sweep pauses earlier than clients' writes do.  The
+ * thresholds, as parts of --write-buffer:
+ *
+ *   3/8   a sweep pauses if a flush is running
+ *   5/8   a sweep always pauses, and a flush becomes due
+ *   6/8   clients' writes pause */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;

@@ -20,8 +20,9 @@ static const char ROW[] = "promised_ms";
 
 struct promise {
     uint64_t started_ms;
-    /* A follower promises its leader not to vote for another node for some time.  This is the
-     * longest promise that this node may make.  It equals the value that is stored on disk. */
+    /* A follower promises its leader not to vote for another node for some time.  This node's
+     * promises must not last longer than this.  The value is a copy of the one on disk, from which
+     * a restarted node learns how long its earlier promises may still run. */
     uint32_t longest_ms;
     bool saving;
 };

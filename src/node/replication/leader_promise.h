@@ -15,14 +15,16 @@ void promise_start(struct node *node);
  * time that this node may promise.  After a restart, the node must wait this long before it
  * votes. */
 uint32_t promise_longest_ms(const struct node *node);
-/* Brings promise_longest_ms in line with the configured minimum election timeout, by saving that
- * timeout to disk.  A higher value is saved at once.  A lower value is saved only after the
- * promises from before this node's restart have expired.  Otherwise a second restart could make the
- * node vote while one of those promises still holds. */
+/* Saves the configured minimum election timeout to disk, as the new value of promise_longest_ms.  A
+ * higher value is saved at once.  A lower value is saved only after the promises from before this
+ * node's restart have expired.
+ *
+ * For example, the node promises 10 s, and is restarted with a timeout of 1 s.  If it saved 1 s at
+ * once and restarted again, it would wait only 1 s before voting, and break its promise. */
 void promise_update_longest(struct node *node, uint64_t now_ms);
-/* Rewrites the stored value of promise_longest_ms without changing it, unless such a write is
- * already pending.  probation.c needs this harmless write to measure the speed of an otherwise idle
- * disk. */
+/* Writes the current value of promise_longest_ms to disk again, unless such a write is already
+ * pending.  The write changes nothing.  Its purpose is to give an idle disk some work, so that the
+ * node can measure the disk's speed (probation.c). */
 void promise_save_again(struct node *node);
 /* Call for every finished write to the Raft log.  If `job` has stored a value for
  * promise_longest_ms, that value now takes effect.  Other jobs are ignored. */

@@ -1,5 +1,5 @@
-/* lease_clock.c - keeps the two monotonic times that tie the lease clock to this node's own clock.
- */
+/* lease_clock.c - converts between this node's monotonic clock and the lease clock, the replicated
+ * count of milliseconds by which leases expire. */
 #include "lease_clock.h"
 
 #include <holdfast/arithmetic.h>
@@ -9,10 +9,12 @@
 
 struct lease_clock {
     uint64_t last_entry_ms; /* When this node got the last entry of its log, or was started. */
-    /* When the lease clock had the value that it has in this node's state, which is the value of
-     * the last applied entry.  On a follower, this is an estimate that only the reported time left
-     * depends on.  On a leader, it is exact from the first entry of its term on.  That matters,
-     * because the leader derives the deadlines of inherited leases from it. */
+    /* The local time that corresponds to the last applied entry.  The lease clock's current value
+     * is its value at that entry, plus the time that has passed since `applied_entry_ms`.
+     *
+     * A leader needs the exact time, to compute the deadlines of the leases from earlier terms.
+     * The field is exact once the leader has applied the first entry of its term.  A follower has
+     * only an estimate, and uses it only to report how much time is left. */
     uint64_t applied_entry_ms;
 };
 
@@ -36,8 +38,9 @@ uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term)
 
 void lease_clock_on_received(struct node *node)
 {
-    /* node_now is rounded down.  Round up here, so that no fraction of a millisecond is counted
-     * both by the previous leader and by this node. */
+    /* If this node becomes the leader, it adds the time since `last_entry_ms` to the lease clock.
+     * node_now is rounded down, so it may lie before the entry's arrival, in time that the previous
+     * leader has already added.  Round up, so that no time is added twice. */
     node->lease_clock->last_entry_ms = node_now(node) + 1;
 }
 

@@ -1,11 +1,15 @@
 /* lease_clock.h - measures the time that the leader writes into each log entry, and converts
  * between the replicated lease clock and this node's monotonic clock.
  *
- * Each entry says how long its leader had had the previous entry when it proposed this one
- * (record.elapsed_ms).  The *lease clock* is the sum of those periods (statemachine_lease_clock).
- * No node can have an entry before that entry was proposed, so the periods never overlap, and the
- * lease clock never runs faster than real time.  It loses only the time that an entry took to reach
- * the next leader, and the time before that leader's last restart. */
+ * When a leader proposes an entry, it records how much time has passed since the previous entry
+ * arrived in its own log (record.elapsed_ms).  The *lease clock* is the sum of these intervals over
+ * all entries (statemachine_lease_clock).
+ *
+ * Each interval begins only after the previous entry was proposed, which is when the previous
+ * interval ended.  So no time is counted twice, and the lease clock never runs faster than real
+ * time.  It can fall behind when the leader changes.  The time that the last entry took to reach
+ * the new leader is not counted.  If the new leader has restarted since it got that entry, the time
+ * up to the restart is not counted either. */
 #ifndef NODE_REPLICATION_LEASE_CLOCK_H
 #define NODE_REPLICATION_LEASE_CLOCK_H
 
@@ -14,13 +18,15 @@
 #include <holdfast/log_record.h>
 
 void lease_clock_start(struct node *node);
-/* Call when this node, as the leader, appends entries.  Returns `elapsed_ms` for the first of them.
+/* Call when this node, as the leader, appends entries.  Returns the value for `record.elapsed_ms`
+ * of the first new entry: the time since this node got the previous entry of its log.
  * `begins_term` is true for the first entry of the leader's term. */
 uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term);
 /* Call when entries of another node have become the end of this node's log. */
 void lease_clock_on_received(struct node *node);
-/* Call when a snapshot replaces this node's state.  The snapshot's lease clock already includes the
- * time since this node last applied an entry, so that time must not be added again. */
+/* Call when a snapshot replaces this node's state.  This node estimates the lease clock as the
+ * value in its state, plus the time since it applied the last entry.  The snapshot brings a newer
+ * value, so this function restarts that time from 0.  Otherwise the same time would count twice. */
 void lease_clock_on_new_state(struct node *node);
 /* Call for each applied entry. */
 void lease_clock_on_applied(struct node *node, const struct record *record);

@@ -30,10 +30,9 @@ enum {
     STEP_ENTRIES = 512, /* One write of the log drops at most this many entries. */
     KEEP_DIVISOR =
         4, /* Entries kept for lagging followers may fill 1/KEEP_DIVISOR of the log's space. */
-    /* While a snapshot is being sent, the log keeps the entries that follow the snapshot, up to a
-     * size limit.  The limit is the larger of these two values:
-     *   FETCH_KEEPS    * the bytes that the log normally keeps
-     *   SNAPSHOT_KEEPS * the snapshot's size */
+    /* A follower that is fetching a snapshot will next need the log entries after that snapshot.
+     * The log keeps those entries as long as they fit into the larger of two sizes: FETCH_KEEPS
+     * times the bytes that the log normally keeps, or SNAPSHOT_KEEPS times the snapshot's size. */
     FETCH_KEEPS = 4,
     SNAPSHOT_KEEPS = 2,
     /* A reachable follower may still need entries that the log would normally drop.  For that
@@ -116,9 +115,9 @@ static void move_goal(struct node *node)
     const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable(node->sm);
     /* `goal` is the index up to which the log may be compacted.  Recompute it only after a flush of
-     * the state or a new measurement of free disk space.  A lagging follower that catches up also
-     * lets `goal` advance.  That needs no check of its own, because disk space is measured
-     * periodically anyway. */
+     * the state, or after a new measurement of free disk space.  `goal` also depends on the
+     * followers' progress, but disk space is measured periodically, so that progress is picked up
+     * at the next measurement. */
     if (durable == c->checked_durable && sample->at_ms == c->checked_sample_ms)
         return;
     c->checked_durable = durable;
@@ -171,9 +170,10 @@ void compact_run(struct node *node)
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
     raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
-    /* Each step drops the entries up to `last`, and must record the term of the entry `last`.  But
-     * the Raft core remembers only a limited number of terms, and knows none before `core_base`.
-     * So extend the step to `core_base`, provided that this does not pass the goal. */
+    /* To drop the entries up to `last`, we need the term of the entry `last`.  The Raft core
+     * remembers only a limited number of terms, and cannot tell the term of an entry before
+     * `core_base`.  If `last` is such an entry, drop up to `core_base` instead, but never beyond
+     * `c->goal`. */
     raft_index core_base = raft_first_index(node->raft) - 1;
     if (last < core_base && core_base <= c->goal)
         last = core_base;

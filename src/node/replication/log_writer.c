@@ -157,8 +157,8 @@ void log_writer_accept(struct node *node, struct log_job *job)
                                   .since_ms = node_now(node) };
     if (job->first > 0) {
         write->last = job->first + job->n - 1;
-        /* A job with `first` set but without entries installs a snapshot, which replaces the whole
-         * log.  So empty `tail`, the in-memory copy of the log's newest entries. */
+        /* A job with `first` set but no entries installs a snapshot, which replaces the whole log.
+         * `tail` is the in-memory copy of the log's newest entries, so it must be cleared too. */
         if (job->n == 0)
             tail_truncate(&w->tail, 0);
         tail_truncate(&w->tail, job->first);

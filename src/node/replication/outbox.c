@@ -157,8 +157,8 @@ static void send_append(struct node *node, const struct raft_msg *msg)
         log_writer_read(node, msg->append.prev + 1, append_add, &append);
         pacing_sent(node, peer, msg->append.prev + msg->append.n - append.left);
     }
-    /* If some entries were not sent, record the last one that was.  core_run passes that index to
-     * the Raft core, which sends the rest later. */
+    /* If the append was cut short, record the index of the last entry that went out.  core_run
+     * passes that index to the Raft core, which sends the remaining entries later. */
     if (append.left > 0) {
         peer->truncated_at = msg->append.prev + msg->append.n - append.left;
         node_wake(node);

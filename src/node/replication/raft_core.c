@@ -353,9 +353,10 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
 
     struct log_job *job = prepare_write(node, source != NULL ? source : &nothing);
     /* "The leader can write to its disk in parallel with replicating to the followers" (Raft
-     * thesis, 10.2.1).  A follower needs a network trip as well as a disk write, so it takes longer
-     * than the leader.  So first send the new entries to the followers that the commit depends on,
-     * then start our own write, and then send all other messages. */
+     * thesis, 10.2.1).  A commit waits longest for the followers, which need a network trip as well
+     * as a disk write.  So give them a head start.  The first send_messages sends only new entries,
+     * and only to the followers that are needed for a majority.  The second sends all other
+     * messages. */
     send_messages(node, true);
     if (job != NULL)
         log_writer_submit(node, job);

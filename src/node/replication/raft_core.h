@@ -28,8 +28,8 @@ struct source {
     /* Installing a snapshot erases this node's data, which may include writes that the snapshot
      * lacks.  This field says which data to save in a separate folder first. */
     struct set_aside set_aside;
-    /* With a snapshot, the index at which each recent term began in the sender's log, as text
-     * (term_history.h). */
+    /* The term history that came with a snapshot.  This text lists the recent terms in the sender's
+     * log, each with the index at which it began (term_history.h). */
     const char *terms;
 };
 

@@ -58,9 +58,9 @@ static raft_term last_term(const struct term_history *h)
     return h->n > 0 ? h->at[h->n - 1].term : 0;
 }
 
-/* Makes `end` the last log entry that the term history covers.  If the history's last term is not
- * `end.term`, then the term has changed at some unknown index.  The history would be wrong from
- * there on, so it is discarded and restarts at `end`. */
+/* Extends the term history to the log entry `end`.  If `end.term` differs from the history's last
+ * term, a new term began somewhere in between, and we do not know at which index.  The history
+ * cannot record that, so it is discarded and restarts at `end`. */
 static void end_at(struct term_history *h, struct raft_position end)
 {
     h->last = end.index;
@@ -242,13 +242,14 @@ static struct raft_position last_shared(const struct term_history *a, const stru
     return (struct raft_position){ 0 };
 }
 
-/* Installing `snapshot` erases this node's own data.  Returns which of that data the node must
- * first copy aside.  `text` lists the terms in the log of the snapshot's sender, which shows where
- * the two logs begin to differ:
- *   - They agree up to the end of this node's log, or up to the snapshot.  Copy nothing.
- *   - They differ only after this node's commit index.  Copy the differing entries.  A crash
- *     loses the commit index, so those entries may be committed without this node knowing it.
- *   - They differ earlier.  Copy the entries and the state, because the snapshot may lack
+/* Decides what this node must copy aside before it installs `snapshot`, which erases the node's log
+ * and state.  `text` lists the terms in the sender's log.  The function uses that list to find the
+ * first index at which the two logs differ.  There are three cases:
+ *   - The logs do not differ before this node's log ends, or before the snapshot ends.  Copy
+ *     nothing.
+ *   - The logs differ only after this node's commit index.  Copy the differing entries.  They
+ *     may be committed all the same, because a node forgets its commit index in a crash.
+ *   - The logs differ earlier.  Copy the entries and the state, because the snapshot may lack
  *     changes that this node has applied. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot)

@@ -257,11 +257,11 @@ static enum access refuse(struct op *op, enum err err)
 }
 
 /* This node has denied a request, but its state may be outdated.  Returns false if the node should
- * catch up with the leader and check again.  Returns true if the request can fail at once, which is
- * the case for:
- *   - a stale read, unless it asks for a revision that this node has not applied yet;
- *   - a request with a root token, whose rights do not depend on the log, except during an import;
- *   - a request that never waits for the log, such as a backup. */
+ * catch up with the leader and check again.  Returns true if the request can fail at once:
+ *   - A stale read accepts outdated state, unless it asks for a revision that is not applied yet.
+ *   - A root token's rights do not depend on the log.  But an import blocks even root's access to
+ *     keys, so during an import the node catches up to see whether the import has ended.
+ *   - Some requests, such as a backup, never wait for the log. */
 static bool is_denial_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);
@@ -284,12 +284,13 @@ enum access access_submit(struct node *node, struct op *op)
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     enum err err = authorize(node, op);
-    /* The state machine does not check permissions for a membership change (OP_CHANGE), so this
-     * check must not rely on outdated data.  The change therefore waits until this node has caught
-     * up, if an unapplied log entry could take the permission away (`may_change`):
-     *   - With authentication on, an entry could revoke it from anyone but root or another node.
-     *   - With authentication off (CREDENTIAL_UNCHECKED), an entry could turn authentication on.
-     *     That is expected only if roles or tokens already exist. */
+    /* This node may lag, and a log entry that it has not applied yet may take the client's
+     * permission away.  That matters for a membership change (OP_CHANGE), because the state machine
+     * does not check its permissions again.  So the change waits until this node has caught up, if
+     * `may_change` says that the permission is at risk:
+     *   - With authentication off (CREDENTIAL_UNCHECKED), an entry could turn it on.  We expect
+     *     such an entry only if roles or tokens already exist.
+     *   - With authentication on, any client can lose a permission, except root and other nodes. */
     bool may_change =
         kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);
     if (err == OK)

@@ -9,9 +9,9 @@
 
 enum {
     WAIT_US_MAX = 10 * 1000,
-    /* The leader waits for more writes only if its last batch is recent, because that batch
-     * predicts how many writes will come.  A batch counts as recent for as long as this many
-     * commits take. */
+    /* The leader uses its last batch to predict how many writes will come, and waits for them.  An
+     * old batch predicts nothing.  So the leader does not wait if the last batch is older than
+     * RECENT_COMMITS times the duration of a commit. */
     RECENT_COMMITS = 4,
     /* The leader keeps a balance (`balance_us`): the time that it has saved by waiting for more
      * writes, minus the time that it has wasted.  The balance is kept within plus or minus the

@@ -6,14 +6,14 @@
  * Each write waits first for the other group's commit, and then for its own.  The leader can merge
  * the groups by waiting briefly for the clients that it has just answered.
  *
- * If clients pause between writes, the wait is wasted.  So the leader keeps a balance: the time
- * that waiting has saved, minus the time that it has wasted.  It does not wait while the balance is
- * negative.  A wrong guess affects only latency.
+ * If clients pause between writes, the wait is wasted.  So the leader keeps a balance: the time per
+ * write that waiting has saved, minus the time that it has wasted.  The leader does not wait while
+ * the balance is negative.  A wrong guess affects only latency.
  *
  * Example: a commit takes 4 ms, and the clients A and B were just answered.  A's next write
  * arrives, and the leader waits up to 4 ms for B's.
  *   - If B's write arrives after 1 ms, both writes share a commit.  B is spared 3 ms of waiting
- *     for A's commit to end.  The balance gains half of that, as there are two writes.
+ *     for A's commit to end.  Averaged over the two writes, the balance gains 1.5 ms.
  *   - If B's write does not arrive, the balance loses 4 ms. */
 #ifndef NODE_REQUESTS_BATCHING_H
 #define NODE_REQUESTS_BATCHING_H

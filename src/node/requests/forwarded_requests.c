@@ -49,9 +49,9 @@ static struct remote *remote_new(struct node *node, raft_id from, uint64_t reque
     struct remote *remote = memory_new(sizeof *remote);
     *remote = (struct remote){ .node = node, .from = from, .request = request };
     remote->op.type = type;
-    /* All requests that one follower forwards count as one client.  Other clients use their token's
-     * id as `op.client`, so invert the bits of the follower's id to avoid a collision with a
-     * token's id. */
+    /* `op.client` tells clients apart, so that they can be served in turn.  Use one value for
+     * everything that this follower forwards.  The field can also hold a token's id, so invert the
+     * bits: follower 5 must not be mistaken for token 5. */
     remote->op.client = ~(uint64_t)from;
     remote->op.done = done;
     remote->op.user = remote;
@@ -133,9 +133,9 @@ static void on_change_done(struct op *op)
     frame.change_reply.outcome = op->outcome;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
-    /* `bootstrapping` marks the initial configuration of a new cluster.  A leader has replaced that
-     * configuration already, unless a peer is faulty.  configuration_encode would fail an assertion
-     * on it, so in that case reply without a configuration. */
+    /* Do not send a `bootstrapping` configuration, because configuration_encode would fail an
+     * assertion on it.  Only a faulty peer can cause that case: `bootstrapping` marks a new
+     * cluster's initial configuration, which the first leader replaces as soon as it is elected. */
     if (op->change.configuration != NULL && !op->change.configuration->members.bootstrapping) {
         configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);

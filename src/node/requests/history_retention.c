@@ -33,22 +33,23 @@
 #include <inttypes.h>
 
 enum {
-    /* Old versions of keys are removed in batches of about 1/STEPS, not one by one.  Normally the
-     * leader proposes a compaction once it can drop 1/STEPS of the history.  That only makes the
-     * old versions unreadable.  Each node deletes them later, normally once they make up 1/STEPS of
-     * its state. */
+    /* Old versions of keys are removed in batches, in two stages.  The leader normally proposes a
+     * compaction once it can drop 1/STEPS of the history.  A compaction makes old versions
+     * unreadable, but leaves them on disk.  Each node normally deletes them once they make up
+     * 1/STEPS of its state. */
     STEPS = 8,
     CHECK_MS = 20,
-    /* Each time that the leader compacts the history again because writes still lack disk space, it
-     * drops this many times as much as before.  These attempts are CUT_INTERVAL_MS apart. */
+    /* If writes still lack disk space CUT_INTERVAL_MS after a compaction, the leader compacts
+     * again.  Each new attempt drops CUT_GROWTH times as many bytes of history as the previous
+     * one. */
     CUT_GROWTH = 4,
     CUT_INTERVAL_MS = 8 * CHECK_MS,
     /* When disk space runs short, the first compaction keeps all revisions that are younger than
      * this. */
     SPARED_MS = 5000,
-    /* A compaction for low disk space at first keeps the revisions of the last SPARED_MS.  The
-     * nodes get this much time to delete the older revisions.  If space is then still short, the
-     * leader may compact the recent revisions too. */
+    /* When disk space runs short, the leader first compacts only the revisions that are older than
+     * SPARED_MS.  It then waits this long for the nodes to free that space.  If space is still
+     * short, the leader may compact the younger revisions too. */
     SPARED_WAIT_MS = SPARED_MS / 16,
     /* When the deletion of old versions is not urgent, it gets only 1/RELAXED_SWEEP_PART of its
      * full budget of processor time. */
@@ -77,17 +78,19 @@ struct retention {
     /* After a lack of disk space has forced an early compaction, the node's status reports that
      * fact until this time. */
     uint64_t early_until_ms;
-    /* The time at which the leader last began to protect the newest few seconds of history from a
-     * compaction for low disk space (spare_last_seconds).  Watches and paged lists still need that
-     * history.  If space stays short, the protection ends SPARED_WAIT_MS after this time. */
+    /* When disk space runs short, the leader compacts the history.  At first it spares the last few
+     * seconds, which watches and paged lists still need (spare_last_seconds).  This is the time of
+     * that first compaction.  If space is still short SPARED_WAIT_MS later, the leader may compact
+     * those seconds too. */
     uint64_t spared_ms;
     /* How many bytes of history the leader last decided to drop for lack of disk space, and when.
      * `cut_bytes` is 0 while space is not short. */
     uint64_t cut_bytes, cut_ms;
     uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
-    /* The size at which the history is capped, or 0 if there is no cap.  Only a cluster of two data
-     * nodes and a witness uses this cap.  If one data node's disk filled up, new writes would have
-     * only one copy, so the cap is set when either node runs short of space (limit_for_copies). */
+    /* The size in bytes beyond which the history may not grow, or 0 if there is no such cap.  The
+     * cap is only for a cluster of two data nodes and a witness.  If one data node's disk filled up
+     * there, new writes would have only one copy.  So limit_for_copies caps the history at its
+     * current size as soon as either data node runs short of space. */
     uint64_t frozen_bytes;
     /* The oldest revision that reads in progress still need (see retention_hold).  Time is divided
      * into periods of HOLD_MS: held[0] is for the current period, and held[1] for the previous one.
@@ -143,13 +146,13 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
     return wall_ms - age_ms;
 }
 
-/* The caller wants to compact at `revision` because disk space is short.  But paged lists and
- * watchers still need the last few seconds of history, so this function first tries to do without
- * compacting those.  Returns the revision at which to compact, which is at most `revision`.
+/* Disk space is short, and the caller wants to compact at `revision`.  Returns the revision at
+ * which to compact instead, which is at most `revision`.
  *
- * At first, the result keeps the revisions of the last SPARED_MS.  If space is still short
- * SPARED_WAIT_MS later, or if there is no older history to drop, the result is `revision`
- * itself. */
+ * Paged lists and watchers still need the last few seconds of history.  So at first, the function
+ * returns a revision that keeps the history of the last SPARED_MS.  It gives up and returns
+ * `revision` if there is no older history to drop, or if space is still short SPARED_WAIT_MS
+ * later. */
 static uint64_t spare_last_seconds(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
@@ -190,14 +193,16 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
     return retention->limit_bytes;
 }
 
-/* Returns a limit in bytes on the history (the old versions of keys), or UINT64_MAX if no limit is
- * needed.  `history` is the history's current size.  Only a cluster of two data nodes and a witness
- * (a voter without data) needs this limit.
+/* Returns the size in bytes to which the history (the old versions of keys) must be cut back now,
+ * or UINT64_MAX for no cut.  `history` is its current size.
  *
- * If one data node's disk fills up, the other keeps committing with the witness, and new writes
- * have only one copy.  To prevent that, stop the history from growing once either node has less
- * than `history` / 2 bytes free.  The history is not shrunk, because the lack of space may be
- * brief. */
+ * This matters only in a cluster of two data nodes and a witness (a voter without data).  A growing
+ * history could fill one data node's disk.  The other would keep committing with the witness, and
+ * new writes would have only one copy.
+ *
+ * So when either data node has less than `history` / 2 bytes free, remember the history's size in
+ * `frozen_bytes`.  Cut back to that size whenever the history has outgrown it by about 1/STEPS.  Do
+ * not cut further, because the lack of space may be brief. */
 static uint64_t limit_for_copies(struct node *node, uint64_t history)
 {
     uint64_t *frozen = &node->retention->frozen_bytes;
@@ -225,9 +230,9 @@ static void compact(struct node *node, uint64_t now_ms)
         return;
     enum err err = statemachine_find_compaction(node->sm, wanted, before_ms, &revision);
     node_damaged(node, err);
-    /* statemachine_find_compaction keeps at least `wanted` bytes of history.  So it finds nothing
-     * to drop if dropping even the oldest revision would leave less than that.  When disk space is
-     * short, drop the oldest revision anyway. */
+    /* The search above never cuts the history below `wanted` bytes.  It may therefore find nothing
+     * to drop, for example if the oldest revision is very large.  If disk space is short, drop the
+     * oldest revision anyway. */
     if (err == OK && is_short && revision == compacted) {
         uint64_t oldest = max_u64(compacted, 1);
         revision = min_u64(oldest + 1, statemachine_applied_revision(node->sm));

@@ -13,9 +13,9 @@ void retention_run(struct node *node);
 /* Returns true if a lack of disk space has made this node, as leader, compact the history within
  * the last ten minutes. */
 bool retention_compacted_early(const struct node *node);
-/* Call when a read at `revision` will continue soon.  This node then keeps the data of that
- * revision for a while, even if the revision is compacted.  It does not do so if the disk is nearly
- * full. */
+/* Call when a read at `revision` is unfinished, for example between two pages of a list.  This node
+ * then keeps the data of that revision for a while, even if the revision is compacted.  On a nearly
+ * full disk, the node deletes the data anyway. */
 void retention_hold(struct node *node, uint64_t revision);
 
 #endif

@@ -60,13 +60,14 @@ static bool is_majority(const struct graph *graph, unsigned set)
     return raft_majority_bound(graph->raft, is_missing) == 0;
 }
 
-/* Returns true if the voters in the set `alive` are certain to elect a leader.
+/* Returns true if the voters in the set `alive` are certain to elect a leader, whichever of them
+ * has the longest log.
  *
- * A node that reaches no majority cannot win.  The others cannot count on its vote either, because
- * it refuses them if it has the longest log.  So the loop removes that node from the set.  A
- * removal may cost another node its majority, so the loop repeats until nothing changes.  If any
- * nodes with data remain, the one with the longest log can win.  A witness has no data, and cannot
- * lead. */
+ * A node that cannot reach a majority cannot win.  It may also have the longest log, and would then
+ * vote for nobody else.  So the loop removes such a node from the set.  A removal may cost another
+ * node its majority, so the loop repeats until nothing changes.  Of the nodes that remain, the one
+ * with the longest log can win.  At least one of them must have data, because a witness (a voter
+ * without data) cannot lead. */
 static bool can_elect(const struct graph *graph, unsigned alive)
 {
     for (unsigned before = 0; alive != before;) {
@@ -78,10 +79,9 @@ static bool can_elect(const struct graph *graph, unsigned alive)
     return (alive & ~graph->witnesses) != 0;
 }
 
-/* Returns true if the cluster would keep serving with only the voters in the bit mask `alive`.
- * Without the leader, these voters must be able to elect a new one.  With the leader, any majority
- * is enough.  Its links need no check, because `alive` has only voters that the leader can
- * reach. */
+/* Returns true if the cluster would keep serving with only the voters in the bit mask `alive`.  If
+ * `alive` includes the leader, any majority is enough, because the leader can reach every voter in
+ * `alive`.  Otherwise the voters must be able to elect a new leader. */
 static bool serves(const struct graph *graph, unsigned alive)
 {
     return alive & graph->leader ? is_majority(graph, alive) : can_elect(graph, alive);
@@ -97,8 +97,8 @@ static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
  * least one of them has measured a round trip to the other.  We cannot require a measurement from
  * both, because a witness never measures round trips.
  *
- * has_round_trip is always true from this node, the leader.  That is safe, because a member that
- * the leader cannot reach already counts as unhealthy. */
+ * If `a` or `b` is this node, the leader, no measurement is required.  That is safe, because a
+ * member that the leader cannot reach already counts as unhealthy. */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
     return a == b || ((has_round_trip(node, a, b) || has_round_trip(node, b, a)) &&
@@ -108,13 +108,13 @@ static bool is_linked(const struct node *node, raft_id a, raft_id b)
 /* Returns a bit mask of the voters that are healthy enough to count towards a majority, and sets
  * `is_weak` for the other voters.
  *
- * A voter with a full disk normally does not count, because it cannot store new data.  But if a
- * majority has full disks, the cluster serves only reads and deletes, and such a voter can still
- * help with those.  So it then counts.
+ * A voter with a full disk (HEALTH_FULL) cannot store new data.  It counts only if no majority is
+ * in better health.  The cluster then serves only reads and deletes anyway, and a full disk allows
+ * both.
  *
- * A voter whose log lags never counts, because it cannot stand in for a failed voter at once.
- * Writes would have to wait until it has caught up.  A witness (a voter without a log) would also
- * refuse to elect it, because it lacks entries. */
+ * A voter whose log lags (HEALTH_BEHIND) never counts.  If another voter failed, writes would have
+ * to wait for the lagging voter to catch up.  The lagging voter could not get the vote of a witness
+ * (a voter without a log) either. */
 static unsigned find_sound_voters(const struct node *node, struct leader_view *view)
 {
     const struct raft_members *members = raft_members(node->raft, NULL, NULL);

@@ -1,13 +1,13 @@
-/* leases.c - renews and ends leases, and proposes the expiry of keys that have their own time to
- * live.
+/* leases.c - renews leases, and ends them when their time is up.
  *
- * A key's own lease has a replicated deadline, which the state machine compares with the lease
- * clock. The leader only proposes a COMMAND_EXPIRE at the right time.  For the leases that clients
- * have granted, the leader itself decides when they expire, by its monotonic clock.
+ * There are two kinds of lease.  A put with a time to live creates a lease for that key alone.  Its
+ * deadline is replicated, and the state machine checks it against a replicated clock
+ * (lease_clock.h).  The leader only has to propose a COMMAND_EXPIRE at the right time.
  *
- * A client may rely on its lease for the full time to live, counted from when it *sent* its last
- * successful keepalive.  These rules ensure that a lease never ends earlier, even if the leader
- * changes:
+ * A client can also request a lease, and renew it with keepalives.  The leader alone decides when
+ * such a lease expires, by its monotonic clock.  The client may rely on the lease for the full time
+ * to live, counted from when it *sent* its last successful keepalive.  These rules ensure that a
+ * lease never ends earlier, even if the leader changes:
  *
  *   - The leader answers a keepalive only after a majority has confirmed that it still leads, as
  *     for a linearizable read.  So any later leader was elected after the keepalive was sent.
@@ -21,7 +21,7 @@
  *     has proposed that expiry.  It then drops the expiry, and does not propose it in a later
  *     term, because another leader may have renewed the lease in between.
  *
- * The state machine keeps the leases sorted by deadline (`due_ms`).  A deadline is valid only in
+ * The state machine keeps these leases sorted by deadline (`due_ms`).  A deadline is valid only in
  * the term in which it was set.  Deadlines of earlier terms sort first, so a new leader recomputes
  * them all. */
 #include "leases.h"
@@ -102,8 +102,10 @@ void leases_decode_keepalive(struct op *op)
     op->keepalive.remaining_ms = op->err == OK ? result->results->remaining_ms : 0;
 }
 
-/* Serves a keepalive for a key's own lease, except for the renewal itself, which needs a log entry.
- */
+/* Checks a keepalive for an own lease, which is the lease that a put with a time to live creates
+ * for its key.  The lease must exist, and unless the keepalive is `readonly`, the client must be
+ * allowed to renew it.  Fills `result` with the answer for the client, but does not renew the
+ * lease: that takes a log entry. */
 static enum err check_own_lease(struct node *node, const struct command *command,
                                 struct kv_result *result)
 {
@@ -132,8 +134,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL)
         return check_own_lease(node, command, result);
-    /* A keepalive cannot renew a lease once the leader has proposed to end that lease.  Nor can it
-     * renew a placeholder, whose real lease has ended. */
+    /* A keepalive cannot renew a lease once the leader has proposed to end it.  Nor can it renew a
+     * placeholder (`info.single`), which an import or a restore creates for keys whose real lease
+     * is unknown. */
     if (!command->readonly && (ends || lease->info.single))
         return ERR_NO_LEASE;
     if (!command->readonly) {
@@ -184,9 +187,12 @@ static void answer_keepalive(struct node *node, struct op *op, struct kv_result 
     node->complete(node, op);
 }
 
-/* Holds a keepalive that the leader may answer only after a COMMAND_RENEW_LEASE is applied.  That
- * is the first keepalive that a granted lease gets in a term, and every keepalive for an own lease.
- */
+/* A keepalive whose answer waits until a COMMAND_RENEW_LEASE is applied.  Most keepalives need no
+ * log entry, but two kinds do:
+ *   - Every keepalive for a lease that a put with a time to live has created (`is_own`).  The
+ *     deadline of such a lease is replicated, so only a log entry can move it.
+ *   - For any other lease, the first keepalive in each term.  The entry tells later leaders that
+ *     the lease may have been renewed in this term. */
 struct logged_keepalive {
     struct node *node;
     struct op *op;
@@ -200,7 +206,8 @@ static void on_renewal_logged(struct op *logged)
     struct node *node = waiting.node;
     free(logged->user);
     if (logged->err == OK && waiting.is_own) {
-        /* Read the time to live again, because a touch may have changed it before the renewal. */
+        /* The reply reports the lease's time to live.  Read that value now, because a KV_TOUCH may
+         * have changed it while the renewal was waiting to be applied. */
         const struct command query = { .lease.id = waiting.id, .readonly = true };
         struct kv_result renewed = { 0 };
         waiting.op->err = check_own_lease(node, &query, &renewed);
@@ -217,8 +224,11 @@ static void on_renewal_logged(struct op *logged)
 }
 
 /* Proposes a log entry that records the keepalive `op` for the lease `id`, and returns true.  `op`
- * continues once that entry is applied.  Returns false if no entry is needed, because `id` is a
- * granted lease whose renewal this term has already recorded. */
+ * continues once that entry is applied.
+ *
+ * A lease that a client has created needs only one such entry per term.  If it already has one, the
+ * function does nothing and returns false.  A lease from a put with a time to live needs an entry
+ * for every keepalive. */
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
     const struct lease *granted = statemachine_lease(node->sm, id);
@@ -258,8 +268,8 @@ bool leases_confirmed(struct node *node, struct op *op)
 /* ---- expiry: the leader proposes the revocation of expired leases */
 
 enum {
-    /* The estimated processor time, in units of about 50 ns, of recomputing one lease's deadline
-     * (WORK_CHECK) and of proposing one lease's revocation (WORK_EXPIRY). */
+    /* Estimates of processor time, in units of about 50 ns.  WORK_CHECK is for recomputing one
+     * lease's deadline, and WORK_EXPIRY is for proposing one lease's revocation. */
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
     /* The node answers no keepalives while it applies an entry, so a slow entry could make a
@@ -276,11 +286,12 @@ struct expiry {
     uint64_t since_ms;  /* When this node began to apply `entry`. */
     uint64_t resume_ms; /* No lease expires before this time. */
 
-    /* The last term in which this node, as the leader, has found that nothing from an earlier term
-     * is counting down on the lease clock. */
+    /* The last term in which this node, as the leader, saw a moment with no lease counting down on
+     * the lease clock.  If this is the current term, no countdown is left over from an earlier
+     * term, and idle_deadline lets the log stay idle for longer. */
     raft_term settled_term;
-    /* The leader proposes no COMMAND_EXPIRE before this time.  It is UINT64_MAX while one is
-     * pending. */
+    /* The earliest time at which the leader may propose the next COMMAND_EXPIRE.  It is UINT64_MAX
+     * while the previous COMMAND_EXPIRE is still in progress. */
     uint64_t next_command_ms;
 };
 
@@ -331,21 +342,27 @@ static uint64_t visit_ms(const struct node *node, const struct lease *lease)
  * idle for long while a lease is counting down. */
 
 enum {
-    /* Keys that fall due within this time share a COMMAND_EXPIRE.  Otherwise a steady stream of
-     * writes with a time to live would cause a second stream of as many entries. */
+    /* The pause between two COMMAND_EXPIRE entries, unless expired keys are left over from the
+     * first.  All keys that expire during the pause share one entry.  Without the pause, each write
+     * with a time to live could cost a second log entry for its expiry. */
     COMMAND_INTERVAL_MIN_MS = 20,
-    /* The log may be idle for the shortest countdown divided by IDLE_PART, and always for
-     * IDLE_MIN_MS. So a client that renews its key every second causes no further entries. */
+    /* Only log entries record the passing of time for leases.  So while a lease is counting down,
+     * the leader adds an entry if the log has been idle for too long.  The limit is
+     * shortest_countdown_ms() / IDLE_PART, but at least IDLE_MIN_MS.  With that minimum, a client
+     * that renews its key every second keeps the log busy enough, and no entries are added. */
     IDLE_PART = 8,
     IDLE_MIN_MS = 2000,
-    /* If leases of earlier terms are counting down, the log may be idle only for the length of the
-     * term so far, divided by this number.  Otherwise no time would be recorded if all terms were
-     * short. */
+    /* A leader records the passing of time by appending log entries.  If every leader were replaced
+     * before its first such entry, leases would never expire.  So while leases from earlier terms
+     * are counting down, a new leader appends sooner: the pause between entries is limited to the
+     * time that it has led, divided by this number. */
     TERM_PART = 20,
 };
 
-/* Returns the shortest period whose end depends on the lease clock, or UINT64_MAX if there is none.
- */
+/* Returns the shorter of these two times, or UINT64_MAX if neither exists:
+ *   - the time left until the next key that was put with a time to live may expire;
+ *   - the shortest time to live among the leases that, according to the log, have had no
+ *     keepalive since a known time (LEASE_TIMED). */
 static uint64_t shortest_countdown_ms(const struct node *node)
 {
     uint64_t next_ms = statemachine_next_key_expiry(node->sm);
@@ -354,7 +371,9 @@ static uint64_t shortest_countdown_ms(const struct node *node)
     return min_u64(own_ms, statemachine_silent_ttl_ms(node->sm));
 }
 
-/* Returns when the log will have been idle for too long, or UINT64_MAX if it may stay idle. */
+/* Returns the time by which the leader must append an entry just to record how much time has
+ * passed.  Without such entries, a change of leader could lose that time, and leases would end
+ * late.  Returns UINT64_MAX if no such entry is needed. */
 static uint64_t idle_deadline(const struct node *node)
 {
     uint64_t countdown_ms = shortest_countdown_ms(node);
@@ -400,8 +419,10 @@ static void propose_command_if_due(struct node *node, uint64_t now_ms)
         node->expiry->settled_term = node->term;
     if (now_ms < command_deadline(node))
         return;
-    /* The key that was due first may have been deleted or renewed since.  If the state cannot be
-     * read, propose the command anyway: applying it reports the damage. */
+    /* first_key_deadline may be too early, because it is not updated when a key is deleted or
+     * renewed.  So look up when the first key really expires, and propose no COMMAND_EXPIRE if none
+     * is due after all.  If the lookup fails, propose the command anyway: applying it will report
+     * the damaged state. */
     if (now_ms >= first_key_deadline(node) &&
         statemachine_find_next_key_expiry(node->sm, &node->work) == OK &&
         now_ms < command_deadline(node))
@@ -413,7 +434,9 @@ static void propose_command_if_due(struct node *node, uint64_t now_ms)
 
 /* ---- work per loop iteration */
 
-/* Returns true if this node is the leader, and has applied all entries of earlier terms. */
+/* Returns true if this node may now propose the expiry of leases and keys.  Only the leader does
+ * that, and only once it has applied all entries of earlier terms.  Nothing expires during a
+ * shutdown or an import from etcd. */
 static bool may_expire(const struct node *node)
 {
     return node->role == RAFT_LEADER && modes_can_begin_own_work(node) &&

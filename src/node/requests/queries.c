@@ -106,12 +106,13 @@ static bool resolve(struct node *node, struct read_point *read, uint64_t *work, 
     return true;
 }
 
-/* Chooses the revision at which the request reads, and stores it in read->view, unless an earlier
- * call has done so.
+/* Chooses the revision at which the request reads, and stores it in `read->view`, unless an earlier
+ * call has done so.  Sets `*err` if the requested revision cannot be read, for example because it
+ * is compacted.
  *
- * A read at a past time needs a lookup in the history.  Returns false if this iteration of the
- * event loop has no processor time left for such lookups.  The caller must then queue the request
- * as a large read.  Otherwise returns true, and may set `*err`. */
+ * If the request names a past time, the revision must be looked up in the history.  Returns false
+ * if this iteration of the event loop has no processor time left for such lookups.  The caller must
+ * then queue the request for later.  Returns true in all other cases, even after an error. */
 static bool choose_view(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     if (read->view.revision != 0)
@@ -162,10 +163,13 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     return *err != OK || get->buffer != NULL;
 }
 
-/* Describes the lease of a listed key.  That lease may have ended since the list's revision,
- * because each put with a time to live replaces the key's lease.  The key's current lease is then
- * the best guess.  Otherwise an export, which reads all pages at one revision, would give a short
- * time to live to every key that is put again while the export runs. */
+/* Describes the lease of a listed key.  If that lease has ended since the list's revision,
+ * describes the key's current lease instead, if there is one.
+ *
+ * An export needs this fallback.  It reads all pages at one revision, while clients keep writing.
+ * Each put with a time to live ends the key's old lease, and the time to live of an ended lease is
+ * unknown.  Without the fallback, such a key would be exported with the short default
+ * LEASE_TTL_UNKNOWN_MS. */
 static enum err describe_lease(struct statemachine *sm, const struct kv_item *listed,
                                struct key_lease *out, uint64_t *work)
 {
@@ -183,8 +187,9 @@ static enum err describe_lease(struct statemachine *sm, const struct kv_item *li
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-/* Describes the lease of each key in the page.  A key's own lease must be read from the store, so
- * the function may pause.  Returns true when it has finished or failed. */
+/* Fills `list->leases` with the lease of each key in the page.  Some leases must be read from disk,
+ * so the time budget `*work` may run out first.  The function then returns false, and the next call
+ * continues with the next key.  Returns true when it has finished or failed. */
 static bool add_leases(struct node *node, struct list_op *list, uint64_t *work, enum err *err)
 {
     struct kv_item item;
@@ -325,9 +330,10 @@ static enum err authorize_listing(struct node *node, const struct lease *lease, 
     return statemachine_authorize_lease(node->sm, lease->info.id, token, ACCESS_READ, work);
 }
 
-/* Reads one page of leases, without pausing.  The page ends early if its budget of processor time
- * runs out.  That budget is a fixed WORK_SLICE, because with the caller's budget `*share`, a busy
- * node would return shorter pages.  The time spent is subtracted from `*share` afterwards. */
+/* Reads one page of leases, without pausing.  The page ends early once it has used WORK_SLICE of
+ * processor time.  The time used is subtracted from the caller's budget `*share` afterwards.
+ * `*share` is not used as the limit, because it is small on a busy node, and pages would then be
+ * short. */
 static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum err *err)
 {
     struct lease_list_op *page = &op->leases;

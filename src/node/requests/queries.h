@@ -11,8 +11,9 @@
 /* Performs the read `op`, whose permissions the caller has checked.  Returns true if the read has
  * ended, with its error code in `*err`.  Returns false if the caller must call again later.
  *
- * `*work` is a budget of processor time, and the function subtracts what it spends.  The first call
- * gets no budget: pass NULL for `work`.  Only a small read ends in that call. */
+ * Pass NULL for `work` in the first call, which is enough to finish a small read.  A larger read
+ * needs further calls, with a budget of processor time in `*work`.  The function subtracts what it
+ * spends. */
 bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err);
 /* Returns the bytes of results that an unfinished read has collected so far. */
 size_t query_bytes(const struct op *op);

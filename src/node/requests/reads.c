@@ -49,9 +49,9 @@ enum {
     /* An unfinished read keeps its partial result in memory.  Once that result is larger than this,
      * the read moves ahead in its client's queue, so that it finishes and frees the memory soon. */
     RESULT_BYTES_MAX = 64 * 1024,
-    /* Limits the memory for partial results.  Up to this many unfinished reads may each hold more
-     * than RESULT_BYTES_MAX while they wait for processor time.  A further read that grows so large
-     * does not wait: it runs before all other reads until it ends. */
+    /* An unfinished read frees its partial result only when it ends, so large results could pile up
+     * while many reads take turns.  At most this many reads with more than RESULT_BYTES_MAX may
+     * wait for a turn.  Any further such read runs ahead of all others until it ends. */
     LARGE_RESULTS_MAX = 4,
     /* A large read runs in several turns.  This is the fixed overhead of one turn, on top of the
      * time for reading the state.  It is processor time, in units of about 50 ns (node->work). */
@@ -76,9 +76,9 @@ struct reads {
     struct op_list asking;
     struct round rounds[ROUNDS_MAX];
     struct op_list applying; /* These reads have their read index, and wait until it is applied. */
-    /* These reads wait until this node has reached the revision op->read.min_revision.  Or they
-     * wait for the compaction up to the revision op->read.min_swept to finish deleting old versions
-     * from the state's file. */
+    /* These reads wait for one or both of the following:
+     *   - This node reaches the revision op->read.min_revision.
+     *   - This node has deleted from disk the history compacted up to op->read.min_swept. */
     struct op_list behind;
     /* These reads wait for disk pages that are being fetched in the background. The list is sorted
      * by op->read.awaited_pages. */
@@ -196,14 +196,15 @@ static raft_index visible_index(const struct node *node, const struct op *op)
     return needs_all ? statemachine_applied(node->sm) : statemachine_readable(node->sm);
 }
 
-/* A large log entry is applied in several steps, and reads may run between them.  Returns true if
- * the read `op` must wait until the current entry is fully applied.
+/* A large log entry is applied in steps, and reads may run between the steps.  Returns true if the
+ * read `op` must wait until the current entry is fully applied.
  *
- * Reads of keys may already see the entry's revision while the history still lacks it.  A read of
- * the history must then wait, or it would return older data than those reads.
+ * During a large delete, a get already sees all the keys as deleted, but the history does not list
+ * all the deletions yet.  A read of the history waits then, or it would be older than an earlier
+ * get.
  *
- * A read of a lease must always wait.  Leases have no older versions to read from, so the read
- * would see a half-applied entry. */
+ * A read of a lease waits during any unfinished entry.  Leases have no older versions to read from,
+ * so the read would see a half-applied entry. */
 static bool waits_for_unfinished_entry(const struct node *node, const struct op *op)
 {
     if (op->type == OP_HISTORY)
@@ -219,11 +220,12 @@ static bool has_large_result(const struct op *op)
 /* Queues a read that needs more processor time.  Clients take turns, and so do the reads of each
  * client.
  *
- * A waiting read keeps its partial result in memory.  Two rules keep large results from piling up:
- *   - A read with a large result goes second in its client's queue, not last.  So it alternates
- *     with just one other read, and the client's remaining reads wait.
- *   - If more than LARGE_RESULTS_MAX reads have large results, such a read goes before all
- *     reads of all clients, so that it finishes and frees its memory. */
+ * A waiting read keeps its partial result in memory.  If all reads advanced evenly, many would hold
+ * large results at once.  So a read whose result is already large moves ahead, to finish and free
+ * its memory sooner:
+ *   - Normally it goes second in its client's queue, and so alternates with just one other read.
+ *   - If more than LARGE_RESULTS_MAX reads have large results, it goes before the reads of all
+ *     clients. */
 static void queue_large(struct node *node, struct op *op)
 {
     struct reads *r = node->reads;
@@ -563,8 +565,10 @@ static void expire_large(struct node *node, uint64_t now_ms, enum err err)
 }
 
 /* If too many reads are waiting for a future revision, fails those that have waited longest.  The
- * newer reads are kept because they will usually get their revision soon.  Each call fails at most
- * EVICTIONS_PER_TICK reads, because a refused client may retry immediately. */
+ * newer reads are kept because they will usually get their revision soon.
+ *
+ * A refused client may retry at once, so failing many reads together could bring them all straight
+ * back.  Each call therefore fails at most EVICTIONS_PER_TICK reads. */
 static void evict_oldest_waiters(struct node *node)
 {
     for (int n = 0; n < EVICTIONS_PER_TICK && node->reads->n_behind > WAITS_MAX; n++) {

@@ -1,5 +1,6 @@
-/* wait_condition.c - builds the read-only program that tests whether a waiting write is ready, and
- * finds the keys whose changes can make that program succeed. */
+/* wait_condition.c - a write with ?wait= is held back until a condition holds, for example until a
+ * queue has a job.  This file builds a read-only transaction that tests the condition.  It also
+ * finds the keys whose changes can make the condition true. */
 #include "wait_condition.h"
 
 #include <holdfast/arithmetic.h>
@@ -12,8 +13,9 @@
 
 /* ---- how the operations of a batch affect its pops */
 
-/* Returns true if `op` may name a key that begins with `prefix`.  Only hostile peers send a waiting
- * write with SCOPE_RANGE, so a range need not be judged exactly. */
+/* Returns true if `op` may name a key that begins with `prefix`.  For SCOPE_RANGE it always returns
+ * true, without looking at the bounds.  That is good enough, because only a hostile peer would put
+ * a range into a write that waits for a condition (?wait=). */
 static bool may_overlap(const struct kv_op *op, struct slice prefix)
 {
     return op->scope == SCOPE_RANGE || slice_has_prefix(op->key, prefix) ||
@@ -25,8 +27,9 @@ static bool overlaps_claims_of(const struct kv_op *op, const struct kv_op *pop)
     return pop->to.size > 0 && may_overlap(op, pop->to);
 }
 
-/* Returns true if the operation `earlier` can give `pop` a job, by creating a key in the queue or
- * by deleting a claim. */
+/* Returns true if the operation `earlier` might make a job available to `pop`.  A job is a key in
+ * the queue from which `pop` takes.  `earlier` can create such a key.  Or it can free a job that
+ * was taken, by deleting the job's claim (the key that marks the job as taken). */
 static bool may_supply(const struct kv_op *earlier, const struct kv_op *pop)
 {
     if (earlier->type == KV_POP && earlier->to.size > 0)
@@ -36,8 +39,12 @@ static bool may_supply(const struct kv_op *earlier, const struct kv_op *pop)
     return kv_op_writes(earlier) && may_overlap(earlier, pop->key);
 }
 
-/* Returns the read-only test for the pop at `index` of `ops`.  Sets *depends_on_write if an earlier
- * operation that is not a pop can change what the pop finds. */
+/* Returns a dry-run pop that tests whether the pop `ops[index]` would find a job, without taking
+ * one.  If two earlier pops of the batch use the same queue, for example, the test asks for three
+ * jobs.
+ *
+ * Sets *depends_on_write if the batch writes to the queue or its claims before this pop, other than
+ * by popping.  The test alone then cannot tell whether the batch is ready. */
 static struct kv_op test_for_pop(const struct kv_op *ops, uint32_t index, bool *depends_on_write)
 {
     const struct kv_op *pop = &ops[index];
@@ -52,8 +59,9 @@ static struct kv_op test_for_pop(const struct kv_op *ops, uint32_t index, bool *
                  (may_overlap(earlier, pop->key) || overlaps_claims_of(earlier, pop)))
             *depends_on_write = true;
     }
-    /* If the batch itself may supply the job, only applying the batch shows whether the pop finds
-     * one.  A test for 0 jobs always holds. */
+    /* The test holds if the queue has at least `number` jobs.  But an earlier operation of the
+     * batch may supply the job (`is_supplied`), and a read cannot foresee that.  In that case ask
+     * for 0 jobs, so that the test always holds, and applying the batch decides. */
     return (struct kv_op){ .type = KV_POP,
                            .scope = SCOPE_PREFIX,
                            .key = pop->key,
@@ -119,8 +127,12 @@ static struct wake_range range_of(const struct kv_op *op, bool on_put, bool on_d
                                 .bytes = bytes };
 }
 
-/* Returns the range for a guard that does not hold.  Only a delete can lower a count, and only a
- * put can raise a count.  So the holders of a semaphore wake no waiter by renewing their keys. */
+/* Returns the keys to watch while a write waits for `guard` to become true, and whether puts or
+ * deletes of those keys should wake the write.
+ *
+ * A guard such as "count < 3" can become true only through a delete, and "count > 3" only through a
+ * put.  So a client that waits for a semaphore is not woken each time a holder puts its key
+ * again. */
 static struct wake_range range_of_guard(const struct kv_op *guard)
 {
     bool counts = guard->aspect == ASPECT_COUNT;
@@ -130,8 +142,12 @@ static struct wake_range range_of_guard(const struct kv_op *guard)
     return range_of(guard, !needs_fewer, !needs_more);
 }
 
-/* Returns the range of the claims under `to` on the jobs that begin with `jobs`.  Many queues may
- * share one `to`, and the end of a claim must wake only the waiters of its own queue. */
+/* Returns the range of keys in which a delete can make a job of the queue `jobs` available again.
+ *
+ * A pop marks a job as taken by creating a "claim" key: the prefix `to`, followed by the job's key.
+ * For example, the job "mail/1" may have the claim "taken/mail/1".  The range is then
+ * "taken/mail/".  Watching all of "taken/" would also wake the waiters for the claims of other
+ * queues. */
 static struct wake_range range_of_claims(struct slice to, struct slice jobs)
 {
     unsigned char buf[KEY_SIZE_MAX];
@@ -156,8 +172,10 @@ uint32_t wait_condition_ranges(const struct wait_condition *condition, uint32_t 
         out[0] = range_of_guard(failed);
         return 1;
     }
-    /* An earlier pop of a shorter prefix may have taken the failed pop's job.  A new key anywhere
-     * under that shorter prefix can give the earlier pop another job. */
+    /* Watch for new keys under the failed pop's prefix, or under a shorter prefix that an earlier
+     * pop uses.  For example, a batch pops from "a" and then from "ab", and the only key is "ab1".
+     * The first pop takes "ab1", so the second fails.  A new key "aa1" would satisfy the first pop,
+     * and leave "ab1" for the second. */
     const struct kv_op *widest = failed;
     for (const struct kv_op *earlier = tests; earlier < failed; earlier++)
         if (slice_has_prefix(widest->key, earlier->key))
@@ -165,8 +183,13 @@ uint32_t wait_condition_ranges(const struct wait_condition *condition, uint32_t 
     out[0] = range_of(widest, true, false);
     if (failed->to.size == 0)
         return 1;
-    /* A test for 0 jobs belongs to a batch that may itself delete claims (see test_for_pop).  Which
-     * claim such a batch deletes can depend on the claims of other queues. */
+    /* This pop skips the jobs that are claimed, that is, marked as taken by a key under `to`.  So
+     * deleting a claim can make the pop succeed.  Normally only the claims on the jobs under
+     * `widest->key` matter.
+     *
+     * If `number` is 0, an earlier operation of the same batch may free a job by deleting a claim
+     * (test_for_pop).  Which claim it deletes can depend on the claims of other queues, so watch
+     * all claims under `to`. */
     out[1] = range_of_claims(failed->to, failed->number > 0 ? widest->key : slice_of(NULL, 0));
     return 2;
 }

@@ -1,5 +1,6 @@
-/* wait_condition.h - extracts from a write that waits (?wait=) the condition that the write waits
- * for.  These functions are pure: they read no state.
+/* wait_condition.h - a write with ?wait= waits until it is *ready*: until its guards hold, or each
+ * of its pops finds a job.  These functions build the *condition* that tests for readiness.  They
+ * read no state.
  *
  * A condition is a read-only program with the flag `must_be_ready` (command_program.h).  So a node
  * can test the condition against its own state, without a log entry:
@@ -7,13 +8,14 @@
  *   the write                                         its condition
  *   if count(slots/) < 3, then append to slots/       if count(slots/) < 3
  *   pop jobs/ to claims/, with the lease 7            jobs/ has 1 job without a claim in claims/
- *   pop jobs/, set last, pop jobs/                    jobs/ has 1 job, and jobs/ has 2 jobs
+ *   pop jobs/, put x, pop jobs/                       jobs/ has 1 job, and jobs/ has 2 jobs
  *
  * The condition has one operation for each guard or pop of the write, in the same order.  So after
  * ERR_NOT_READY, `failed_op` has the same meaning for the write and for its condition.
  *
- * If the condition does not hold, the write is certainly not ready.  The opposite is not promised,
- * because the condition ignores most effects that the write's own operations have on its pops. */
+ * If the condition fails, the write is certainly not ready.  If the condition holds, the write may
+ * still turn out not to be ready.  For example, the write may itself delete the job that its pop
+ * was to take. */
 #ifndef NODE_REQUESTS_WAIT_CONDITION_H
 #define NODE_REQUESTS_WAIT_CONDITION_H
 
@@ -23,16 +25,22 @@
 
 struct wait_condition {
     struct blob *query; /* The encoded read-only program, which needs no permissions. */
-    /* Usually 0.  If a set, an append or a delete of the write can change what a later pop finds,
-     * then `query` alone does not decide when the write is ready.  This field is then a checksum of
-     * the write, so that only equal writes have equal conditions. */
+    /* A checksum of the write, or usually 0.  It keeps two conditions from comparing equal when
+     * their writes can succeed in different states.
+     *
+     * For example, "delete jobs/a, pop jobs/" and "delete jobs/b, pop jobs/" have the same `query`.
+     * But if jobs/a is the only job, only the second write finds a job to pop.  So the checksum is
+     * set whenever a set, an append or a delete can change what a later pop of the same write
+     * finds. */
     uint64_t write_checksum;
 };
 
-/* Returns the condition of `command`, a program of at most WAITING_OPS_MAX operations apart from
- * its KV_SKIP.  `encoded` is the same command in encoded form.  The caller must release `query`. */
+/* Returns the condition that the write `command` waits for.  `encoded` is the same command in
+ * encoded form.  The command may have at most WAITING_OPS_MAX operations, plus one KV_SKIP.  The
+ * caller must release the field `query` of the returned struct. */
 struct wait_condition wait_condition_of(const struct command *command, struct slice encoded);
-/* Orders conditions like memcmp.  Writes with equal conditions are ready in the same states. */
+/* Returns a negative number, 0 or a positive number, as memcmp does.  0 means that the two writes
+ * wait for the same thing: whenever one is ready to be applied, so is the other. */
 int wait_condition_compare(const struct wait_condition *a, const struct wait_condition *b);
 
 /* A range of keys in which a change can make a condition hold. */

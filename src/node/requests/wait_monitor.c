@@ -1,8 +1,9 @@
-/* wait_monitor.c - tests a condition, and watches for the changes that can make it hold.
+/* wait_monitor.c - tests the condition that a write waits for (?wait=), such as "the queue has a
+ * job", and watches for the changes that can make it true.
  *
- * The monitor is a client of this node's own reads and watches.  So those modules limit the
- * processor time, and deal with compactions, snapshots and a state that lags behind the leader's.
- */
+ * The monitor submits ordinary reads and watches to this node, as a client would.  So it needs no
+ * code of its own to limit processor time, or to deal with compactions, snapshots and a state that
+ * lags behind the leader's.  reads.c and watches.c do all that. */
 #include "wait_monitor.h"
 
 #include "reads.h"
@@ -14,12 +15,16 @@
 #include <holdfast/limits.h>
 #include <holdfast/statemachine.h>
 
-/* A test that times out counts as if the condition held, so an attempt follows, and the leader
- * decides.  That is useful if the test must wait for this node to catch up.
+/* The timeouts for testing a condition against this node's state.  If a test times out, the node
+ * assumes that the condition holds, and submits a waiting write.  The condition is checked again
+ * when that write is applied.
  *
- * Any other test waits only for processor time, and may take as long as a request may wait.  With a
- * shorter timeout, a node that is busy with slow conditions would put them into the log, where they
- * would keep all nodes busy. */
+ * LAGGING_TEST_TIMEOUT_MS is for a test that must first wait for this node to catch up.  It is
+ * short, so that a lagging node does not hold up the write.
+ *
+ * TEST_TIMEOUT_MS is for all other tests, which wait only for processor time.  It is as long as a
+ * request may wait.  If it were short, a node that is busy with slow conditions would submit their
+ * writes, and all nodes would then have to evaluate those conditions. */
 enum { LAGGING_TEST_TIMEOUT_MS = 5000, TEST_TIMEOUT_MS = WATCH_WAIT_MAX_MS };
 
 static void change_state(struct wait_monitor *monitor, enum monitor_state state)
@@ -132,8 +137,9 @@ static void on_tested(struct op *op)
 void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint64_t client)
 {
     struct node *node = monitor->node;
-    /* A follower may learn of a commit only with the next heartbeat.  A linearizable read makes the
-     * leader send one at once. */
+    /* If this node has not reached `min_revision` yet, run the test as a linearizable read.  That
+     * makes the leader send a heartbeat at once.  Otherwise a follower might not learn of the
+     * missing commit until the next regular heartbeat. */
     bool lags = statemachine_revision(node->sm) < min_revision;
     uint64_t timeout_ms = lags ? LAGGING_TEST_TIMEOUT_MS : TEST_TIMEOUT_MS;
     stop_watching(monitor);

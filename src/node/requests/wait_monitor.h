@@ -26,8 +26,9 @@
 enum monitor_state {
     MONITOR_UNKNOWN,
     MONITOR_TESTING,
-    /* The condition held, or the test failed.  In both cases, only an attempt to apply a write
-     * gives the answer for its client. */
+    /* The condition held, or the read that tests it ended with an error.  Either way, the next step
+     * is to try the waiting write itself.  The client gets the outcome of that write, never the
+     * outcome of the test. */
     MONITOR_READY,
     MONITOR_NOT_READY,
     MONITOR_WATCHING,
@@ -39,14 +40,15 @@ struct wait_monitor {
     /* The owner sets the following fields, and zeroes the others. */
     struct node *node;
     struct wait_condition condition; /* wait_monitor_fini releases the condition. */
-    /* Called when a test or a watch has changed `state`.  The callback runs inside other modules,
-     * so it must only note that the monitor needs attention. */
+    /* Called when `state` has changed, because a read has finished testing the condition or a watch
+     * on its keys has ended.  The code that completed the read or the watch is still running.  So
+     * the callback must only take a note, and leave the real work for later. */
     void (*on_change)(struct wait_monitor *monitor);
 
     /* The owner may read the following fields. */
     enum monitor_state state;
-    /* In MONITOR_NOT_READY, the revision at which the condition did not hold, and the operation of
-     * the condition that failed. */
+    /* These two fields are valid in MONITOR_NOT_READY.  The condition was false at `revision`.  A
+     * condition is a list of operations, and `failed_op` is the index of the one that failed. */
     uint64_t revision;
     uint32_t failed_op;
     enum err err; /* In MONITOR_FAILED, the error for the waiting clients. */
@@ -62,14 +64,16 @@ struct wait_monitor {
     } watches[WAKE_RANGES_MAX];
 };
 
-/* Begins a test of the condition, once this node has applied `min_revision`.  The test shares the
- * processor time of the large reads of `client`.  Call in any state except MONITOR_TESTING. */
+/* Starts a read that tests whether `monitor->condition` holds.  The read first waits until this
+ * node has applied `min_revision`.  Large reads take turns by client, and this read counts as one
+ * from `client`.  Call in any state except MONITOR_TESTING. */
 void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint64_t client);
 /* Makes the test end soon, usually in MONITOR_UNKNOWN.  Call in MONITOR_TESTING. */
 void wait_monitor_cancel_test(struct wait_monitor *monitor);
 /* Begins to watch for a change after monitor->revision.  Call in MONITOR_NOT_READY. */
 void wait_monitor_watch(struct wait_monitor *monitor);
-/* Call in MONITOR_READY before attempts to apply writes, which may make the condition false. */
+/* Goes from MONITOR_READY back to MONITOR_UNKNOWN.  Call before submitting the waiting writes.
+ * They may make the condition false again, for example by taking the last job from a queue. */
 void wait_monitor_forget(struct wait_monitor *monitor);
 /* Enters MONITOR_NOT_READY, because an attempt has ended with ERR_NOT_READY and this `result`. */
 void wait_monitor_set_not_ready(struct wait_monitor *monitor, const struct command_result *result);

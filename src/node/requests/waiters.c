@@ -1,13 +1,18 @@
-/* waiters.c - keeps the waiting writes in lines, and decides when each of them makes an attempt.
+/* waiters.c - queues the writes that wait for a condition, and decides when to submit each of them.
  *
- * A line makes its attempts in *rounds*.  A round begins when the line's condition holds, and ends
- * when all its attempts have ended.  The first round has one attempt.  If the condition still holds
- * afterwards, the next round has two attempts for each one that was served.  So one job wakes one
- * waiter, but a barrier releases a thousand waiters with ten commits, and a busy queue gets the
- * benefit of group commit.  A round's attempts enter the log in the order of the line.
+ * Writes with the same condition form a *line*.  When the condition holds, the line submits its
+ * first writes.  Each submission is an *attempt*, because the condition may be false again when the
+ * write is applied.
  *
- * Other modules complete tests, watches and attempts while they iterate over their own lists.  So
- * the callbacks in this file submit nothing and free no line.  They leave that to waiters_run. */
+ * A line makes its attempts in *rounds*.  A round ends when all its attempts have ended.  The first
+ * round has one attempt.  If the condition still holds afterwards, the next round has two attempts
+ * for each one that found the condition true: 1, 2, 4, and so on.  So one new job in a queue wakes
+ * only one waiter, but a thousand waiters at a barrier are released with ten commits, and a busy
+ * queue gets the benefit of group commit.  A round's attempts enter the log in the order of the
+ * line.
+ *
+ * Other modules call the callbacks in this file while they iterate over their own lists.  So the
+ * callbacks submit nothing and free no line.  They leave that to waiters_run. */
 #include "waiters.h"
 
 #include "access.h"
@@ -34,14 +39,16 @@
 #include <stdlib.h>
 
 enum {
-    /* All waiters are checked for cancellation, lost permissions and stored results at this
-     * interval. The interval grows by 1 ms for every SCANNED_PER_MS waiters, which limits the share
-     * of the processor time that the checks take. */
+    /* The interval between checks of all waiting writes.  A check finds the writes that were
+     * cancelled, that have lost their permissions, or that were meanwhile applied through another
+     * node.  The interval grows by 1 ms for every SCANNED_PER_MS waiting writes, to limit the
+     * checks' share of the processor time. */
     SCAN_MS = 200,
     SCANNED_PER_MS = 64,
-    /* Waiters count against the limit on watches, not against the limits on writes.  So that they
-     * cannot fill the queues of the writes when they all wake up together, at most this many
-     * attempts with this total size are in flight. */
+    /* A waiting write counts against the limit on watches, not against the limits on writes.  So if
+     * all waiters woke up and submitted their writes at once, they could overflow the write queues.
+     * These constants limit the number and the total size of the writes that waiters have in
+     * flight. */
     ATTEMPTS_MAX = PROPOSALS_MAX / 16,
     ATTEMPTS_BYTES_MAX = PROPOSALS_BYTES_MAX / 16,
 
@@ -56,16 +63,18 @@ enum {
 enum waiter_state {
     WAITER_ARRIVED, /* The waiter is in the list `arrived`. */
     WAITER_WAITING, /* The waiter is in a line, and in the tree `by_time`. */
-    /* The waiter's op is with writes.c or reads.c.  If the attempt belongs to a round, the waiter
-     * keeps its place in its line meanwhile. */
+    /* The waiter's command has been passed to writes_submit or reads_submit, and has not completed
+     * yet.  If the waiter is in a line (a queue of waiters with the same condition), it keeps its
+     * place there, in case it has to wait again. */
     WAITER_ATTEMPTING,
 };
 
 struct waiter {
     struct node *node;
     struct op *op;
-    /* The submitter's values of op->done and op->user.  The op's own fields point to this waiter,
-     * so that the end of an attempt comes here first. */
+    /* The submitter's original op->done and op->user, which are restored when the request ends.
+     * Until then, op->done is on_attempt_done and op->user is this waiter.  That lets this file
+     * retry a write that was not ready, without the submitter seeing the failure. */
     void (*done)(struct op *op);
     void *user;
     enum waiter_state state;
@@ -75,7 +84,8 @@ struct waiter {
     RB_ENTRY(waiter) by_time;
     uint64_t sequence; /* Numbers the waiters in the order of their arrival. */
     uint64_t until_ms, since_us;
-    /* For an attempt that a follower has forwarded, the term in which it arrived.  Otherwise 0. */
+    /* If a follower has forwarded this write, this node's term when the write arrived.  Otherwise
+     * 0. */
     raft_term forwarded_term;
     raft_id follower; /* The follower that has forwarded the attempt, or 0. */
     uint64_t weight;  /* What an attempt counts against ATTEMPTS_BYTES_MAX. */
@@ -85,8 +95,8 @@ struct waiter {
     struct slice idempotency_key;
     uint64_t auth_epoch; /* The value of waiters.auth_epoch when the permissions were checked. */
     bool has_attempted;
-    /* True if an attempt was forwarded to two leaders, and only the second has answered.  The first
-     * leader may have applied that attempt. */
+    /* True if an earlier attempt may have been applied without this node knowing.  The attempt was
+     * forwarded to a leader that never answered, and then resent to the next leader. */
     bool may_be_applied;
 };
 TAILQ_HEAD(waiter_list, waiter);
@@ -100,12 +110,14 @@ struct line {
     struct waiter_list waiters;
     uint32_t n_forwarded; /* How many of `waiters` are attempts that followers have forwarded. */
     uint32_t n_attempting;
-    /* How many attempts of the last round have ended their request.  0 if the line has slept since
-     * that round. */
+    /* How many waiters the last round of attempts has served, so that they wait no longer.  The
+     * next round tries twice as many waiters, or one if this count is 0.  The count is reset when a
+     * test finds that the awaited condition does not hold. */
     uint32_t n_served;
-    /* The newest revision that an attempt has seen.  A follower gets the result of an attempt
-     * before it applies the attempt itself.  A test of an older state would count the same job
-     * again. */
+    /* The newest revision in the result of any write that this line has submitted.  The node must
+     * have applied this revision before it tests the line's condition again.  For example, a
+     * follower can learn that its pop has taken a job before it has applied that pop.  In its own
+     * state the job would still look available, and would wake the next waiter for nothing. */
     uint64_t min_revision;
 };
 
@@ -121,8 +133,9 @@ struct waiters {
     uint64_t forwarded_weight; /* The total weight of the forwarded attempts, in any state. */
     uint64_t scan_ms;          /* The time at which the next check of all waiters begins. */
     uint32_t n_unscanned;      /* How many waiters the current check has still to visit. */
-    /* `auth_epoch` grows whenever roles or tokens may have changed.  `auth_version` is the last
-     * value of statemachine_auth_version that was seen. */
+    /* A waiter's permissions are checked again whenever `auth_epoch` has grown.  It grows when a
+     * snapshot is installed, and when statemachine_auth_version no longer returns
+     * `auth_version`. */
     uint64_t auth_epoch, auth_version;
 };
 
@@ -266,9 +279,11 @@ static void finish(struct waiter *waiter, enum err err)
         all->n_forwarded--;
         all->forwarded_weight -= waiter->weight;
     }
-    /* The state machine checks the token before it looks for a stored result.  So like a failure
-     * without any result, ERR_UNAUTHENTICATED does not show whether an earlier attempt was applied.
-     */
+    /* An earlier attempt of this write may have been applied.  A result from the state machine
+     * normally settles that question, because a retry gets the stored result of the earlier
+     * attempt.  ERR_UNAUTHENTICATED does not, because the state machine rejects a bad token before
+     * it looks for a stored result.  So with that error, or with no result at all, the outcome is
+     * unknown. */
     if (waiter->may_be_applied && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
         op->write.result = NULL;
         op->outcome = OUTCOME_UNKNOWN;
@@ -301,8 +316,9 @@ static bool may_attempt(const struct waiters *all)
     return all->attempts_weight < memory_budget(ATTEMPTS_BYTES_MAX);
 }
 
-/* Records in its line that the attempt `op` has ended.  `is_lost` is true if the attempt was not
- * ready after all, usually because another request was faster. */
+/* Updates `line`, a queue of writes that wait for the same condition, after one of those writes
+ * (`op`) was submitted and has ended.  `is_lost` is true if the write found the condition false
+ * again, usually because another request was faster. */
 static void note_in_line(struct line *line, const struct op *op, bool is_lost)
 {
     line->n_attempting--;
@@ -343,8 +359,9 @@ static void attempt(struct waiter *waiter)
         fail(waiter, ERR_OVERLOADED);
         return;
     }
-    /* After a change of leader, the follower sends its attempt again.  This copy must not enter the
-     * log behind that one (see is_outdated in writes.c). */
+    /* A follower forwarded this write in an earlier term.  After a change of leader, the follower
+     * sends the write again, so two copies exist.  Drop this old copy: if it entered the log after
+     * the new copy, the write could be applied twice (see is_outdated in writes.c). */
     if (is_forwarded(waiter) && waiter->forwarded_term != node->term) {
         fail(waiter, ERR_NO_LEADER);
         return;
@@ -375,8 +392,9 @@ static void begin_round(struct node *node, struct line *line)
     line->n_served = 0;
     wait_monitor_forget(&line->monitor);
     TAILQ_FOREACH_SAFE (waiter, &line->waiters, link, next) {
-        /* Several attempts from one follower are a round of that follower's line, which has grown
-         * by the same rule.  So together they count as one attempt here. */
+        /* `size` limits how many waiters may try their write in this round.  A follower has already
+         * applied such a limit to the waiters that it forwards.  So consecutive waiters from one
+         * follower count as only one. */
         if (next == NULL || !is_forwarded(waiter) || next->follower != waiter->follower)
             size--;
         attempt(waiter);
@@ -385,7 +403,9 @@ static void begin_round(struct node *node, struct line *line)
     }
 }
 
-/* Ends the forwarded attempts in the line with ERR_NOT_READY, as if they had been applied. */
+/* Call when the condition that `line` waits for has turned out to be false.  Fails the writes in
+ * `line` that followers have forwarded, because such writes wait on their follower and not here.
+ * Each gets the ERR_NOT_READY result that applying it would have given, but needs no log entry. */
 static void refuse_forwarded(struct node *node, struct line *line)
 {
     const struct command_result result = { .err = ERR_NOT_READY,
@@ -409,13 +429,16 @@ static void step_line(struct node *node, struct line *line)
 {
     struct wait_monitor *monitor = &line->monitor;
     struct waiter *first = TAILQ_FIRST(&line->waiters);
-    /* A line without waiters counts against no client's limits, so its test must not go on. */
+    /* If the last waiting request has left this line, stop testing the condition that it waited
+     * for.  The test is a read, and would otherwise keep running without counting against any
+     * client's limits. */
     if (monitor->state == MONITOR_TESTING && first == NULL)
         wait_monitor_cancel_test(monitor);
     if (monitor->state == MONITOR_TESTING || line->n_attempting > 0)
         return;
-    /* A forwarded attempt shows that a follower has seen the condition hold.  The attempt needs an
-     * answer now, so it causes a test even while the line is watching. */
+    /* While the monitor is watching, this node believes that the awaited condition is false.  But a
+     * follower forwards a waiting write only after it has seen the condition hold.  That follower
+     * needs an answer now, so test the condition again without waiting for the watch to fire. */
     bool needs_test = monitor->state == MONITOR_UNKNOWN ||
                       (monitor->state == MONITOR_WATCHING && line->n_forwarded > 0);
     if (first != NULL && !needs_test && monitor->state == MONITOR_WATCHING)
@@ -472,8 +495,10 @@ void waiters_submit(struct node *node, struct op *op)
 void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op)
 {
     struct waiters *all = node->waiters;
-    /* The line only saves log entries.  An attempt that bypasses the line is still correct, and is
-     * then subject to the limits on writes. */
+    /* A write that a follower forwards normally queues here, so that the leader can reject it
+     * without a log entry if its condition no longer holds.  That is only an optimization.  If the
+     * queued writes already use too much memory, submit this one as an ordinary write, to which the
+     * usual limits apply. */
     if (all->forwarded_weight >= memory_budget(ATTEMPTS_BYTES_MAX)) {
         writes_submit(node, op);
         return;
@@ -485,7 +510,8 @@ void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op
     all->forwarded_weight += waiter->weight;
 }
 
-/* Decodes the waiter's command.  Returns false if the command is invalid, or too long to wait. */
+/* Decodes the waiter's command.  Returns false if the command is invalid, or has more operations
+ * than a waiting command may have. */
 static bool decode(struct waiter *waiter, struct command *command)
 {
     static struct kv_op ops[PROGRAM_OPS_MAX];
@@ -501,9 +527,12 @@ static bool has_stored_result(const struct waiter *waiter)
     return statemachine_has_result(waiter->node->sm, waiter->token, waiter->idempotency_key);
 }
 
-/* Puts a waiter into its line.  If the request is invalid, is forbidden or has a stored result, it
- * makes an attempt at once instead, which gets the client the same answer as a write that does not
- * wait.  If that attempt is merely not ready, the waiter arrives here again, and then waits. */
+/* Adds a waiting write to its line, the queue of the writes that wait for the same condition.
+ *
+ * A write that is invalid, is forbidden or already has a stored result has no reason to wait.  It
+ * is submitted at once instead, so that the client gets the same answer as without ?wait=.  If that
+ * attempt only finds that the condition does not hold (ERR_NOT_READY), the write comes here a
+ * second time, and then joins its line. */
 static void admit(struct node *node, struct waiter *waiter)
 {
     struct command command;
@@ -529,8 +558,9 @@ static void admit(struct node *node, struct waiter *waiter)
 
 /* ---- the end of the wait, and the periodic check */
 
-/* Applies the waiter's command as it is: a transaction takes its "else" branch if a comparison is
- * false, and a pop may find nothing. */
+/* The wait has timed out.  Submits the command without its flag `must_be_ready`, so that it runs
+ * even if the awaited condition is still false.  A transaction then takes its "else" branch, and a
+ * pop may find nothing.  A waiter that a follower has forwarded fails instead. */
 static void time_out(struct node *node, struct waiter *waiter)
 {
     struct write_op *write = &waiter->op->write;
@@ -561,18 +591,23 @@ static void check_waiter(struct node *node, struct waiter *waiter)
     struct op *op = waiter->op;
     if (waiter->state != WAITER_WAITING || is_forwarded(waiter))
         return;
-    /* The root token is not stored in the replicated state, so it can become invalid without a
-     * change of statemachine_auth_version. */
+    /* Check a root token again on every call.  has_lost_permission would not notice that a root
+     * token has become invalid: it reacts only to changes of the replicated state, and the root
+     * token is not stored there. */
     enum err err = op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
-    /* A stopping node ends the watches of its lines, but a line may be in a slow test instead. */
+    /* A stopping node fails all its watches, which also fails the waiters that depend on them.  But
+     * this waiter may be waiting for a slow read that tests its condition, and not for a watch.  So
+     * fail it here. */
     if (node->modes.stopping)
         err = ERR_SHUTTING_DOWN;
     if (err != OK || is_cancelled(waiter)) {
         fail(waiter, err != OK ? err : ERR_OVERLOADED);
     } else if (may_attempt(node->waiters) &&
                (has_stored_result(waiter) || has_lost_permission(node, waiter))) {
-        /* A result appears during the wait if the client has sent its request to two nodes, and the
-         * other node has applied it. */
+        /* The request need not wait any longer, because its answer is already decided.  Either the
+         * client has lost its permission, or the client also sent the request to another node, and
+         * the result is now stored under the idempotency key.  Attempting the write gets the client
+         * that refusal or that result. */
         leave_line(waiter);
         attempt(waiter);
     }
@@ -603,8 +638,9 @@ static struct waiter *first_timed_out(struct node *node)
     return waiter != NULL && waiter->until_ms <= node->now_ms ? waiter : NULL;
 }
 
-/* Takes one step of each kind, so that no kind of work can starve the others.  Returns false if
- * there was nothing to do. */
+/* Handles at most one newly arrived waiter, one waiter that has timed out, and one line of waiters
+ * that needs attention.  Taking only one of each keeps any of the three from starving the others.
+ * Returns false if there was nothing to do. */
 static bool take_steps(struct node *node)
 {
     struct waiters *all = node->waiters;
@@ -632,7 +668,8 @@ void waiters_run(struct node *node)
         all->auth_version = statemachine_auth_version(node->sm);
         all->auth_epoch++;
     }
-    /* The periodic check gets at most half of the processor time, and the lines get the rest. */
+    /* Hold back half of the processor time while scan() checks all waiters.  Otherwise a long scan
+     * could leave no time for the loop below, which serves them. */
     uint64_t half = node->work / 2;
     node->work -= half;
     scan(node);

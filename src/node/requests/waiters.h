@@ -22,13 +22,17 @@
 void waiters_start(struct node *node);
 /* Fails all waiters.  The node's pending reads, writes and watches must have ended before. */
 void waiters_fini(struct node *node);
-/* Takes a write for which op_waits is true.  This node must have applied everything that was
- * committed when the write arrived.  The write fails with ERR_OVERLOADED if the waiters and the
- * watches together have reached WATCHES_MAX. */
+/* Holds a write with ?wait= (see op_waits) until its condition is met, and then submits it.  Call
+ * this only after this node has applied everything that was committed when the write arrived.  The
+ * write fails with ERR_OVERLOADED if there are already WATCHES_MAX waiting writes and watches in
+ * total. */
 void waiters_submit(struct node *node, struct op *op);
-/* On the leader, takes the attempt of a follower's waiter.  The attempt joins the leader's line,
- * but does not wait for a change: it ends with ERR_NOT_READY as soon as the condition does not
- * hold.  So if waiters on all nodes try to take one job, only one attempt enters the log. */
+/* On the leader, takes a waiting write that `follower` has forwarded because the write's condition
+ * seemed to hold there.  The write queues up with the leader's other waiters for the same
+ * condition.  It fails with ERR_NOT_READY as soon as the leader finds the condition false.
+ *
+ * This saves log entries.  Suppose that one job arrives, and every follower forwards a pop for it.
+ * The first pop enters the log and takes the job.  The others then fail without a log entry. */
 void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op);
 /* Tests conditions, begins attempts and ends waits, as far as the processor time in node->work
  * allows. */

@@ -1,8 +1,9 @@
 /* watch_reads.c - remembers the latest reads of changes, so that other watches can reuse them.
  *
- * A read is reused only while the state is unchanged.  An older read would still be correct, but it
- * would lack the newest changes.  A watch that has fallen behind must get those in the same page,
- * because it catches up only by sending larger pages. */
+ * A read is reused only while the state is unchanged.  An older read would still be correct, but
+ * would lack the newest changes.  A slow watch that reused older reads would get the same small
+ * pages as the fast watches, only later, and would never catch up.  A fresh read gives that watch
+ * its backlog in larger pages. */
 #include "watch_reads.h"
 
 #include <holdfast/arithmetic.h>
@@ -101,8 +102,10 @@ static enum err read_anew(struct watch_reads *recent, struct node *node,
 enum err watch_reads_next(struct watch_reads *recent, struct node *node,
                           struct watch_cursor *cursor, uint64_t work_max, struct change_page **page)
 {
-    /* Watches that began at different times differ in `previous_from`.  All values up to the
-     * cursor's revision have the same effect, so use one of them for all such watches. */
+    /* Watches can share a read only if their queries are equal, but watches that began at different
+     * times differ in `previous_from`.  The read starts at `cursor->next.revision`, so any lower
+     * `previous_from` gives the same result.  Raise it to that revision, which makes the queries
+     * equal. */
     uint64_t previous_from = max_u64(cursor->previous_from, cursor->next.revision);
     const struct changes_query query = {
         .lower = cursor->lower,

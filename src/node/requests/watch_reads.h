@@ -13,11 +13,12 @@
 #include <holdfast/raft.h>
 
 enum {
-    /* The watches of one range are served one after the other, so they need only one remembered
-     * read.  More are needed for watches that have fallen behind, which arrive in any order. */
+    /* How many recent reads of the history are remembered, so that other watches can reuse their
+     * results.  One would be enough for watches that are up to date, because all watches of one key
+     * range are served in a row.  But watches that have fallen behind ask in any order. */
     WATCH_READS_KEPT = 16,
-    /* Older reads are forgotten until the changes of all remembered reads have at most this size.
-     * The latest read is remembered even if it alone is larger. */
+    /* The limit on the total size of the changes in all remembered reads.  Above it, the oldest
+     * reads are forgotten.  The latest read is remembered even if it alone is larger. */
     WATCH_READS_BYTES_MAX = 8 * 1024 * 1024,
 };
 

@@ -76,8 +76,8 @@ struct topic {
 };
 
 struct watches {
-    /* A topic is a group of watches on the same key range.  These topics are still waiting: no key
-     * in their range has changed since their watches began to wait. */
+    /* The topics (groups of watches on one key range) in which no key has changed since the watches
+     * began to wait. */
     struct ranges idle;
     /* The groups of watches (topics) whose key range has had a change.  Their watches are due to be
      * answered. */
@@ -95,8 +95,8 @@ struct watches {
      * Every change before this position has been compared with their key ranges. */
     struct kv_position dispatched;
     uint64_t scan_ms;
-    /* If the node still has no leader at this time, the watches that have `needs_leader` set
-     * fail. */
+    /* The deadline for finding a leader.  Once it has passed, the watches that have `needs_leader`
+     * set fail.  The deadline keeps being postponed while the node has a leader. */
     uint64_t cut_off_ms;
     /* The value of statemachine_auth_version when the permissions of all watches were last
      * checked. */
@@ -227,9 +227,10 @@ static bool has_undispatched(const struct node *node)
 
 /* ---- reading the changes for each watch */
 
-/* Returns true if the watch asked not to wait for future changes (`no_wait`), and has seen every
- * revision that reads can see.  Reads may see a revision while its log entry is still being
- * applied.  The watch does not end before it has seen that revision too. */
+/* Returns true if the watch has `no_wait` set, and has caught up with the revision that a read
+ * would return now.  A read can see a revision whose log entry is still being applied, but a watch
+ * gets those changes only afterwards.  The watch waits for them, so that it does not end with older
+ * data than a read. */
 static bool is_at_end(const struct node *node, const struct watch_cursor *cursor)
 {
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
@@ -302,13 +303,14 @@ void watches_run(struct node *node)
     while (work > 0 && has_undispatched(node))
         dispatch(node, &work);
     node->work -= quarter - work;
-    /* Most watches need only a short search of the history.  Serve those first, so that they do not
-     * wait for watches that need a long search. */
+    /* Give each watch a short turn to search the history for its changes.  That is enough for most
+     * watches.  A watch that needs longer moves to the list `behind`, so that it does not hold up
+     * the others. */
     while (node->work > quarter && (op = next_ready(all)) != NULL)
         take_turn(node, op, WORK_FIRST_TURN);
-    /* The watches in the list `behind` are searching a long history.  They always get a quarter of
-     * the processor time budget (`node->work`), even if the loop above has used more than its share
-     * on a revision with many changes. */
+    /* Now serve the watches that need a long search, which are in the list `behind`.  They get a
+     * quarter of the original time budget.  The loop above may have overspent on a revision with
+     * many changes, so top the budget up to that quarter if necessary. */
     node->work = max_u64(node->work, quarter);
     uint64_t unused = node->work - quarter;
     while (node->work > unused && (op = TAILQ_FIRST(&all->behind)) != NULL)
@@ -367,9 +369,9 @@ static bool has_changes(const struct op *op)
 
 /* Completes a watch request that has no changes to deliver.
  *
- * A watch with a `topic` is waiting for a change to its keys.  If none has come, all changes before
- * `dispatched` were to other keys.  The watch's cursor then skips them, so that the client's next
- * request need not search them again. */
+ * A waiting watch has a `topic`, its key range.  The node has already compared all changes before
+ * the position `dispatched` with that range.  If none matched, move the watch's cursor past those
+ * changes, so that the client's next request need not search them again. */
 static void expire(struct node *node, struct op *op, enum err err)
 {
     if (op->watch.topic != NULL && !has_changes(op))
@@ -407,11 +409,11 @@ void watches_scan(struct node *node, uint64_t now_ms)
     struct op *op, *next;
     if (now_ms < all->scan_ms && !reauthorize && !node->modes.stopping)
         return;
-    /* A watch with `needs_leader` fails at `cut_off_ms`, which should be `patience_ms` after the
-     * leader was lost.  So keep postponing `cut_off_ms` while there is a leader.
+    /* A watch with `needs_leader` should fail once the node has had no leader for `patience_ms`.
+     * `cut_off_ms` is that deadline, so each scan that sees a leader moves it forward.
      *
-     * Also postpone it after a long gap between two scans.  The leader may have been lost only at
-     * the end of the gap, and the watches would otherwise fail at once. */
+     * If this scan is more than `patience_ms` late, the old deadline has passed, although the
+     * leader may have been lost only a moment ago.  Move the deadline forward in that case too. */
     uint64_t patience_ms = CUT_OFF_RETRIES * node_retry_ms(node);
     if (node->leader != 0 || all->cut_off_ms == 0 || now_ms > all->scan_ms + patience_ms)
         all->cut_off_ms = now_ms + patience_ms;

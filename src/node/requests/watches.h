@@ -18,8 +18,9 @@
 
 void watches_start(struct node *node);
 void watches_fini(struct node *node);
-/* Takes an OP_WATCH. It fails with ERR_COMPACTED if the watch begins before the oldest kept change,
- * and with ERR_OVERLOADED if WATCHES_MAX watches are pending. */
+/* Starts the OP_WATCH request `op`.  The request fails with ERR_COMPACTED if it asks for changes
+ * older than the oldest one kept, and with ERR_OVERLOADED if WATCHES_MAX watches are already
+ * pending. */
 void watches_submit(struct node *node, struct op *op);
 /* Call when a snapshot has replaced the state. The snapshot may have other roles and tokens, so the
  * permissions of all watches are checked again. */

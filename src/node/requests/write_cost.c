@@ -1,15 +1,13 @@
-/* write_cost.c - computes how long the leader pauses between two writes that are expensive to
- * apply.
+/* write_cost.c - computes how long the leader pauses between writes that are expensive to apply.
+ * The pauses leave time for ordinary writes.
  *
- * The basic pause is three times the duration of the last expensive write, measured from its
- * proposal to its answer.
+ * After an expensive write, the leader pauses for three times as long as that write took from
+ * proposal to answer.  If ordinary writes keep arriving, the leader prolongs the pause for them.
+ * It stops prolonging once the pause has lasted 30 times as long as the expensive write took from
+ * commit to answer.
  *
- * While ordinary writes keep arriving, the pause is extended.  The extended pause lasts at most 30
- * times the time spent on applying the last expensive write, measured from its commit to its
- * answer.
- *
- * After a group of moderately expensive writes, the pause is as long as applying the group took.
- * So such writes get at most half of the time. */
+ * Writes that are only moderately expensive are proposed in groups.  After a group, the leader
+ * pauses for as long as the group took to apply.  So these writes get at most half of the time. */
 #include "write_cost.h"
 
 #include <holdfast/arithmetic.h>
@@ -18,17 +16,18 @@
 enum {
     PAUSE_FACTOR = 3,
     BUSY_PAUSE_FACTOR = 30,
-    /* The leader pauses between two expensive writes, and prolongs the pause while ordinary writes
-     * keep arriving.  A steady stream of ordinary writes must not make an expensive write time out.
-     * So the leader stops prolonging the pause once the next expensive write has waited this
-     * long. */
+    /* The leader pauses between two expensive writes, and extends the pause while ordinary writes
+     * keep arriving.  The extension ends once the next expensive write has waited this long.
+     * Otherwise a steady stream of ordinary writes could make that write time out. */
     BUSY_WAIT_US_MAX = 1000 * 1000,
-    /* After an expensive write, the leader pauses before it proposes the next one.  This caps the
-     * basic pause (`base_us`), so that the next expensive write does not time out.  The extension
-     * for ordinary writes has its own cap, BUSY_WAIT_US_MAX. */
+    /* After an expensive write, the leader pauses before it proposes the next one.  The slower the
+     * write was, the longer the pause (`base_us`), up to this limit.  A longer pause could make the
+     * next expensive write time out.  Ordinary writes can prolong the pause further; see
+     * BUSY_WAIT_US_MAX. */
     PAUSE_US_MAX = 3 * 1000 * 1000,
-    /* A group of moderately expensive writes should be applied within this time, because ordinary
-     * writes wait behind the group. */
+    /* The target time for applying one group of moderately expensive writes (write_cost.h).
+     * Ordinary writes wait behind the group, so the leader picks a group size that should fit into
+     * this time. */
     GROUP_US = 10 * 1000,
 };
 

@@ -18,14 +18,14 @@
  * pauses after each expensive write, before it proposes the next.  This struct describes that
  * pause.  Initialise it with zeros.
  *
- * The pause is extended while ordinary writes keep arriving.  The extension ends at the latest when
- * the next expensive write has waited for one second. */
+ * The leader extends the pause while ordinary writes keep arriving.  It stops extending the pause
+ * once the next expensive write is one second old, so that this write does not time out. */
 struct cost_pause {
     uint64_t ended_us;   /* When the last expensive write ended, and the pause began. */
     uint64_t base_us;    /* The length of the pause if no ordinary writes arrive. */
     uint64_t longest_us; /* The length to which ordinary writes can extend the pause. */
-    /* When the leader last proposed ordinary writes, which are those that are not expensive.  The
-     * caller sets this field. */
+    /* The time at which the leader last proposed an ordinary (not expensive) write.  The caller
+     * sets this field. */
     uint64_t ordinary_us;
 };
 
@@ -38,8 +38,8 @@ void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t c
  * that write was submitted. */
 bool cost_pause_is_over(const struct cost_pause *pause, uint64_t submitted_us, uint64_t now_us);
 
-/* The size of the leader's groups of moderately expensive writes, and the pause between two groups.
- * Initialise this struct with zeros. */
+/* The leader proposes moderately expensive writes in groups, and pauses after each group.  This
+ * struct tracks the size of the groups and the end of the pause.  Initialise it with zeros. */
 struct cost_groups {
     uint32_t next_size; /* Read this field with cost_groups_size. */
     uint32_t size;      /* The number of writes in the last group.  The caller sets this field. */
@@ -48,8 +48,9 @@ struct cost_groups {
 
 /* Returns how many writes the next group may have, from 1 to MODERATE_GROUP_MAX. */
 uint32_t cost_groups_size(const struct cost_groups *groups);
-/* Call when the last write of a group has been applied and answered.  The node began to apply the
- * group at `began_us`. */
+/* Sets the size and the earliest time of the next group, based on how long the last group took.
+ * Call this when all writes of a group have been applied and answered.  `began_us` is when the node
+ * began to apply that group. */
 void cost_groups_applied(struct cost_groups *groups, uint64_t began_us, uint64_t now_us);
 
 #endif

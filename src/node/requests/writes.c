@@ -45,8 +45,9 @@
 #include <holdfast/statemachine_charges.h>
 
 enum {
-    /* The leader delays a batch to gather more writes only while the batch is at most this large.
-     * Below this size, adding writes hardly lengthens the commit. */
+    /* The leader may delay a batch, so that more writes can share its commit.  A batch larger than
+     * this is never delayed.  Up to this size, a commit takes about the same time however many
+     * writes it holds. */
     SMALL_BATCH_BYTES = 128 * 1024,
     /* The estimated processor time to decide whether one waiting write can be admitted, in units of
      * about 50 ns.  The decision may have to read from the state. */
@@ -137,10 +138,10 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
     node->n_writes--;
     node->writes_bytes -= op->write.command->size;
     release_charge(node, op);
-    /* A `resent` write was sent twice, because the leader changed.  The first copy may have been
-     * applied, and only the state machine's lookup of the idempotency key can tell.  That lookup
-     * has not answered if there is no result, or if the token was refused (ERR_UNAUTHENTICATED),
-     * because the token is checked first.  The outcome is then unknown. */
+    /* A `resent` write was sent again after a change of leader, and its first copy may have been
+     * applied.  The state machine finds that out by looking up the idempotency key.  But without a
+     * result, we have no answer from that lookup.  And with ERR_UNAUTHENTICATED, the state machine
+     * refused the token before it got to the lookup.  In both cases the outcome is unknown. */
     if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
         op->write.result = NULL;
         err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
@@ -208,10 +209,12 @@ static void enqueue(struct node *node, struct op *op)
     }
 }
 
-/* Checks a write on the leader, and queues it to be proposed if a majority has disk space for it.
- * Every write passes through here before it is proposed, even if it arrived while another node was
- * the leader.  If other writes are already waiting for space, a new write waits behind them, unless
- * it needs no space (a delete, for example). */
+/* Checks a write on the leader.  Every write passes through here before it is proposed, including
+ * one that this node queued before it became the leader.
+ *
+ * If a majority has disk space for the write, it is queued to be proposed.  Otherwise it waits in
+ * the queue NO_SPACE.  A new write may overtake that queue only if it needs no space, as a delete
+ * does.  `has_waited` is true for a write that comes from the front of that queue. */
 static void admit(struct node *node, struct op *op, bool has_waited)
 {
     static struct kv_op steps[PROGRAM_OPS_MAX];
@@ -234,10 +237,10 @@ static void admit(struct node *node, struct op *op, bool has_waited)
     if (permitted && op->write.charge == 0)
         op->write.charge = statemachine_expected_charge(node->sm, &command);
     op->write.is_revert = command.n > 0 && command.ops[0].type == KV_REVERT;
-    /* The leader paces expensive writes.  Normally it finds them by trial: a write is expensive if
-     * it reads more than a small allowance.  Two kinds of slow write would pass that trial.  A
-     * revert's reads are not counted, and a long transaction gets a larger allowance for each
-     * operation.  So mark both as expensive from the start. */
+    /* The leader paces expensive writes.  Normally it notices one when applying the write exceeds a
+     * small limit on reading.  Two kinds of slow write would go unnoticed: a revert, whose reads
+     * are not counted, and a long transaction, because the limit grows with the number of
+     * operations.  So mark both as expensive from the start. */
     if (op->write.is_revert || command.n > BATCH_OPS_MODERATE + 1)
         op->write.cost = EXPENSIVE_READS;
     else if (command.n > BATCH_OPS_ORDINARY + 1 && op->write.cost == NOT_EXPENSIVE)
@@ -367,9 +370,9 @@ static void propose(struct node *node, struct op_list *from, enum write_cost cos
         /* Put the batch back at the front of its queue, for a later iteration. */
         TAILQ_CONCAT(&batch, from, link);
         TAILQ_CONCAT(from, &batch, link);
-        /* If the batch did not fit, the log's free space has shrunk since these writes were
-         * checked.  If even the first write now fails the check for space, make that write wait for
-         * space again. */
+        /* These writes passed the check for disk space earlier, but the log's free space may have
+         * shrunk since.  If even the first write no longer passes, retrying the batch would not
+         * help.  Move that write to the queue of writes that wait for space. */
         if (!fits && !charge_limit_admits(node, TAILQ_FIRST(from), 0))
             wait_for_space(node, op_list_pop(from), 0, ERR_NO_SPACE);
         return;
@@ -442,10 +445,12 @@ struct op *writes_take_keepalive(struct node *node)
     return op;
 }
 
-/* After each expensive write, the leader pauses for a time that depends on how long the write took.
- * If an earlier expensive write were still being applied, its time would be measured as part of the
- * next one, and lengthen that pause.  So the leader waits until all earlier expensive writes, of
- * any cost class, are applied. */
+/* Returns true if all expensive writes proposed so far, of any cost class, are applied.  The leader
+ * waits for that before it proposes the next expensive write.
+ *
+ * The reason is that the leader measures how long each expensive write takes, and pauses
+ * accordingly afterwards.  If an earlier write were still being applied, its time would count
+ * toward the new write, and make the pause too long. */
 static bool expensive_are_applied(const struct node *node)
 {
     for (int i = 0; i < NOT_EXPENSIVE; i++)
@@ -462,8 +467,9 @@ static bool expensive_is_due(const struct node *node, enum write_cost cost)
            cost_pause_is_over(&w->expensive[cost].pause, next->write.since_us, node_now_us(node));
 }
 
-/* If the next group of moderately expensive writes is due, moves the group to the front of the next
- * batch.  So the group needs no commit of its own. */
+/* If the next group of moderately expensive writes is due, moves the group to the front of the
+ * batch that is being gathered.  The group then shares one commit with the ordinary writes in that
+ * batch. */
 static void gather_group(struct node *node)
 {
     struct writes *w = node->writes;
@@ -579,8 +585,9 @@ static void run_as_leader(struct node *node)
     if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
         return;
     /* Propose nothing until the last slow entry, such as a large delete, has been applied.  Later
-     * entries could not be applied before it anyway.  And once they were committed, linearizable
-     * reads would have to wait for them, and thus for the end of the slow entry. */
+     * entries could not be applied sooner anyway, and committing them would stall linearizable
+     * reads.  A read can run while a large delete is still being applied, but not if it must also
+     * see an entry after the delete. */
     if (statemachine_applied(node->sm) < node->writes->expensive[EXPENSIVE_READS].index)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS)) {
@@ -701,9 +708,9 @@ void writes_applied(struct node *node, const struct record *record,
     resolve_proposed(node, record->index, record->term, result);
     if (record->index + w->groups.size == w->expensive[MODERATELY_EXPENSIVE].index)
         w->before_group_us = node_now_us(node);
-    /* After an expensive write, the leader pauses before it proposes the next one (write_cost.h).
-     * Compute that pause only now that the write has been answered, so that the time for formatting
-     * a large response counts as part of the write's cost. */
+    /* The leader pauses between expensive writes, for a time that depends on their cost
+     * (write_cost.h).  Formatting a large response is part of that cost.  So compute the pause only
+     * after resolve_proposed has answered the write. */
     for (int i = 0; i < NOT_EXPENSIVE; i++) {
         if (w->expensive[i].index != record->index)
             continue;

@@ -43,10 +43,12 @@ struct op *writes_take_keepalive(struct node *node);
 /* Returns the time at which the leader must stop waiting for more writes and propose its batch.
  * Returns UINT64_MAX if the leader is not waiting. */
 uint64_t writes_deadline(const struct node *node);
-/* Returns true if no write waits for the leader to admit it, and no ordinary write waits for the
- * leader's next batch.  Other requests may still be queued: keepalives, writes that lack disk
- * space, and expensive writes that are already admitted.  A leader that is shutting down waits for
- * this before it hands over the leadership. */
+/* Returns true if two queues are empty: the writes that the leader has yet to check, and the writes
+ * that are ready for its next batch.  A leader that is shutting down hands over the leadership once
+ * both are empty.
+ *
+ * The other queues do not count.  They hold keepalives, writes that wait for disk space, and
+ * checked writes that are held back because they are expensive to apply. */
 bool writes_none_await_proposal(const struct node *node);
 /* Fails the writes whose deadline has passed at `now_ms`. UINT64_MAX fails all writes. */
 void writes_expire(struct node *node, uint64_t now_ms);
@@ -69,8 +71,8 @@ void writes_logged(struct node *node);
  * longer for its answer, and then end with an unknown outcome. */
 void writes_new_leader(struct node *node);
 
-/* Call this when it is certain that a write to be forwarded to the node `to` was never sent.
- * `request` is the write's id.  The write is then retried. */
+/* Retries the write with the id `request`, which this node has tried to forward to the node `to`.
+ * Call this only if it is certain that the message was never sent. */
 void writes_on_unsent(struct node *node, raft_id to, uint64_t request);
 void writes_on_reply(struct node *node, raft_id from, const struct frame *frame);
 

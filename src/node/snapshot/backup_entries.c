@@ -29,7 +29,8 @@ struct reading {
     struct entries_op *op;
     size_t capacity; /* The allocated size of op->buffer. */
     uint64_t work;   /* The processor time that is left. */
-    /* The time up to which the client has all writes: that of the first entry that it lacks. */
+    /* The client already has all writes that were made before this wall-clock time.  This is the
+     * time stamp of the first entry that the client lacks, or the current time if it lacks none. */
     uint64_t complete_ms;
 };
 

@@ -43,10 +43,10 @@ enum {
     /* If a full disk keeps the state from being flushed, a defragmentation waits this long and then
      * fails. */
     STALL_MS = 30 * 1000,
-    /* Writes to the log are blocked while the log is copied, so it should be short by then.  A
-     * defragmentation therefore first flushes the state, and drops the log entries that the flush
-     * covers.  If more than FEW_ENTRIES new entries arrive meanwhile, it repeats those two steps,
-     * for at most ROUNDS_MAX rounds in all. */
+    /* Copying the log blocks writes, so the log should have few entries when the copy begins.  A
+     * defragmentation shortens the log in rounds.  Each round flushes the state, and drops the
+     * entries that the flush covers.  If more than FEW_ENTRIES entries are left, another round
+     * follows, up to ROUNDS_MAX rounds in all. */
     FEW_ENTRIES = 1000,
     ROUNDS_MAX = 3,
 };
@@ -268,9 +268,10 @@ void defrag_saved(struct node *node, const struct log_job *job)
 
 /* ---- work per loop iteration */
 
-/* Ends the defragmentation and returns true if the node is stopping, has begun to fetch a snapshot,
- * or lacks the disk space to flush its state.  Do not call this while the defragmented copy of a
- * file is being written or installed. */
+/* Checks whether the defragmentation must be given up.  If so, ends it and returns true.  It is
+ * given up if the node is stopping, has begun to fetch a snapshot, or lacks the disk space to flush
+ * its state.  Do not call this while the defragmented copy of a file is being written or
+ * installed. */
 static bool gives_up(struct node *node, uint64_t now_ms)
 {
     struct defrag *defrag = node->defrag;
@@ -279,8 +280,9 @@ static bool gives_up(struct node *node, uint64_t now_ms)
         defrag->progress_ms = now_ms;
     defrag->writes = writes;
     /* If this node is fetching a snapshot, that snapshot will replace the state that is being
-     * defragmented.  So put the running requests back in the queue, for a new defragmentation
-     * afterwards. */
+     * defragmented.  So move the running requests back to the queue, to be served afterwards.  With
+     * `running` empty, the call of finish below ends this defragmentation without failing any
+     * request. */
     if (!fetch_is_idle(node))
         TAILQ_CONCAT(&defrag->waiting, &defrag->running, link);
     if (node->modes.stopping || TAILQ_EMPTY(&defrag->running))

@@ -83,9 +83,9 @@ struct fetch {
         BEGINNING, /* The snapshot store checks how much of this snapshot it already has. */
         READING,
         VERIFYING,
-        /* The node first records in its log store that it is about to install the snapshot.  That
-         * record ensures that a crash leaves either the complete old state or the complete new
-         * one. */
+        /* The node waits until its log store has durably recorded that the snapshot is to be
+         * installed.  Only then may the state's file be replaced.  With this order, a crash leaves
+         * either the complete old state or the complete new one. */
         SAVING,
         INSTALLING, /* The state store replaces its file by the snapshot. */
     } phase;
@@ -137,9 +137,9 @@ void fetch_start(struct node *node)
     node->fetch = memory_new(sizeof *node->fetch);
 }
 
-/* Returns the length of `n` election timeouts in milliseconds, plus an allowance for a slow disk.
- * The node that sends the snapshot needs that allowance, because its reads of the snapshot queue
- * behind its own disk writes. */
+/* Returns the length of `n` timeouts in milliseconds.  One of the `n` is a commit timeout, which
+ * allows for a disk write as well as for the network.  The snapshot's sender needs that extra time,
+ * because it may have to finish a disk write before it can read the snapshot. */
 static uint64_t timeouts(const struct node *node, uint32_t n)
 {
     return (n - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
@@ -209,11 +209,11 @@ static raft_id choose_sender(const struct node *node)
                                  : node->leader;
 }
 
-/* A snapshot helps this node only if it ends after the index that this function returns.
- *
- * Normally that is the applied index.  A node that has lost its state needs a snapshot from which
- * its log continues: if the log begins at 100, the snapshot must reach 99, so the result is 98.  A
- * node that lacks the space to apply its log needs a snapshot that ends beyond the whole log. */
+/* Returns the highest index at which a snapshot would be useless to this node:
+ *   - The node has lost its state.  The snapshot must leave no gap before the log.  If the log
+ *     begins at 100, a snapshot at 99 will do, so the function returns 98.
+ *   - The node lacks the space to apply its log.  The snapshot must go beyond the whole log.
+ *   - Otherwise, the snapshot must go beyond the applied index. */
 static raft_index useless_up_to(const struct node *node)
 {
     if (node->modes.stateless)
@@ -341,8 +341,11 @@ static void request_chunks(struct node *node)
 }
 
 /* Returns true if this node may delete its current state to make room for the snapshot that it is
- * fetching.  That is safe if the snapshot's last index is beyond the end of this node's log.  The
- * state on the sender's disk then includes every entry that this node has acknowledged. */
+ * fetching.  The node must still have a state, and that state must not be one that has to be kept
+ * for the operator (`sets_state_aside`).
+ *
+ * Deleting the state must not lose an entry that this node has acknowledged.  So the snapshot must
+ * reach beyond the end of this node's log: the sender then has all those entries on its disk. */
 static bool is_state_dispensable(const struct node *node)
 {
     return !node->modes.stateless && !node->fetch->sets_state_aside &&
@@ -357,15 +360,17 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         return;
     uint64_t now = node_now(node);
     if (frame->snapshot_open_reply.file == 0) {
-        /* The sender has no snapshot yet, and asks us to retry after `wait_ms`.  There is no
-         * separate timer for that retry: fetch_run repeats the request at `asked_ms` + `late`.  So
-         * backdate `asked_ms` to make that sum equal `now` + `wait`. */
+        /* The sender has no snapshot yet, and asks us to retry after `wait_ms`.  That retry has no
+         * timer of its own.  fetch_run repeats a request that has gone unanswered for `late` ms,
+         * counted from `asked_ms`.  So backdate `asked_ms` until only `wait` ms of that time are
+         * left. */
         uint64_t late = timeouts(node, RETRY_TIMEOUTS);
         uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, late);
         if (frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS)
             fetch->source_index++;
-        /* A fetch also has a timeout for making no progress, which counts from `progress_ms`.  Let
-         * that timeout start when the wait ends, so that the repeated request gets all of it. */
+        /* fetch_run starts the fetch over if too much time has passed since `progress_ms`.  The
+         * delay that the sender asked for must not count toward that timeout, so set `progress_ms`
+         * to the end of the delay. */
         fetch->progress_ms = now + wait;
         fetch->asked_ms = now - (late - wait);
         return;
@@ -428,12 +433,10 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
 /* ---- jobs that the snapshot store has finished */
 
 /* Offers the verified snapshot to the Raft core, and returns true if it is to be installed.
- *
- * Returns false if this node has meanwhile caught up with the snapshot through the log.
- *
- * Also returns false if installing would destroy writes that this node's state has and the snapshot
- * lacks.  That cannot happen if the fetch was started with `sets_state_aside`, because the
- * installation then keeps the old state (set_aside.h). */
+ * Returns false in these cases:
+ *   - This node has meanwhile caught up with the snapshot through the log.
+ *   - This node's state has writes that the snapshot lacks, and installing would destroy them.
+ *     With `fetch->sets_state_aside` they are safe, because the old state is kept (set_aside.h). */
 static bool core_accepts(struct node *node)
 {
     struct fetch *fetch = node->fetch;
@@ -738,7 +741,7 @@ raft_id fetch_sender(const struct node *node)
 
 void fetch_fini(struct node *node)
 {
-    /* A pending SNAPSHOT_WRITE job has a reference of its own to its chunk.  The snapshot store
-     * releases that reference, so do not release it here. */
+    /* Release only the references in `fetch->chunks`.  A pending SNAPSHOT_WRITE job holds another
+     * reference to its chunk, which the snapshot store releases. */
     clear_chunks(node->fetch);
 }

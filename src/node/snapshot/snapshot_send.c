@@ -86,8 +86,9 @@ struct snapshot {
     /* While the snapshot is still being created (FILE_CREATING), only info.index is set.  The
      * finished snapshot will have at least that index. */
     struct snapshot_info info;
-    /* The revision up to which this node had finished deleting compacted versions of keys from its
-     * file when the snapshot was requested.  The snapshot contains none of those versions. */
+    /* Key versions that were compacted up to this revision are certain to be absent from the
+     * snapshot.  The node had already deleted them from its file when the snapshot was
+     * requested. */
     uint64_t swept;
     /* The encoded cluster configuration at info.index.  It is NULL if the state has not applied any
      * configuration entry from the log. */
@@ -112,14 +113,16 @@ struct receiver {
     struct snapshot *snapshot;
     bool opening; /* True while the receiver waits for its snapshot to be ready. */
     bool wait_logged;
-    /* A snapshot for a follower must go beyond this log index.  The follower names the index in its
-     * request, and it is normally the follower's applied index.  A snapshot for a backup must at
-     * least reach this index, which is how far this node had applied when the backup was
-     * requested. */
+    /* The log index that decides whether a snapshot is recent enough:
+     *   - For a follower, the snapshot's index must be above `applied`.  The follower sends this
+     *     value in its request, and normally sends its own applied index.
+     *   - For a backup, the snapshot's index must be at least `applied`.  The value is this node's
+     *     applied index at the time of the request. */
     raft_index applied;
-    /* For a backup, the revision up to which the history had been compacted when the client asked.
-     * Compacted key versions are deleted from the state's file only later.  The backup needs a
-     * snapshot that was taken after that deletion. */
+    /* For a backup, the revision up to which the history had been compacted when the client asked
+     * for the backup.  The backup must not contain the compacted values, which may be deleted
+     * secrets.  But those values stay in the state's file for a while, so the backup waits until
+     * they are gone from the file. */
     uint64_t compacted;
     uint64_t max_size; /* The largest snapshot that the follower can store, or 0 for no limit. */
     uint64_t request, last_contact_ms, begun_ms;
@@ -259,9 +262,10 @@ static void end_backup(struct node *node, struct receiver *receiver, enum err er
     *receiver = (struct receiver){ 0 };
     node->sender->n_backups--;
     if (snapshot != NULL) {
-        /* Drop the snapshot now if possible.  If a chunk is still being read from it, drop_idle
-         * must drop it later.  Setting `used_ms` to 0 makes drop_idle do so without waiting for the
-         * idle timeout. */
+        /* Drop the snapshot as soon as nothing uses it.  drop_if_unused does nothing while, for
+         * example, a chunk is still being read.  For that case, set `used_ms` to 0: the snapshot
+         * then looks long idle, and the periodic cleanup (drop_idle) drops it at the first
+         * chance. */
         snapshot->used_ms = 0;
         drop_if_unused(node, snapshot);
     }
@@ -353,23 +357,25 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
 
 /* Returns the lowest log index at which a snapshot for a follower may be taken.
  *
- * A snapshot is sent with the cluster configuration that was in effect at its index.  But this node
- * forgets a configuration once it applies the next one.  So the snapshot must not be older than the
- * applied configuration, at[0].  If the latest configuration is committed, it is about to be
- * applied, so the snapshot must include that one.  This case is common: a new member asks for a
- * snapshot right after the change that added it. */
+ * A snapshot is sent with the cluster configuration that was in effect at its index, so this node
+ * must still know that configuration.  The oldest one that it knows is `at[0]`, the last one
+ * applied.  But if a newer configuration is committed, the node is about to apply it and forget
+ * `at[0]`.  So if the latest configuration is committed, return its index instead.  This case is
+ * common: a new member asks for a snapshot right after the change that added it. */
 static raft_index configuration_index(const struct node *node)
 {
     raft_index latest = configs_last_index(node);
     return latest <= node->commit ? latest : node->configs->at[0].index;
 }
 
-/* A snapshot is read from the state's file, which lacks the changes that are still in the write
- * buffer.  Returns true if enough changes have been flushed to make a snapshot for `receiver`.
+/* Returns true if the state's file is recent enough to make a snapshot for `receiver`.  A snapshot
+ * is read from that file, so it lacks the changes that have not been flushed yet.
  *
- * A follower needs a file that goes beyond `receiver->applied`, and that reaches
- * configuration_index.  A backup needs a file that reaches `receiver->applied`, and that no longer
- * has the key versions that were compacted before the request. */
+ * For a follower, the file must be ahead of what the follower has applied, and must include the
+ * configuration entry at configuration_index().
+ *
+ * For a backup, the file must include everything that this node had applied when the client asked.
+ * The key versions that were compacted by then must also be gone from the file. */
 static bool is_flushed_for(const struct node *node, const struct receiver *receiver)
 {
     raft_index durable = statemachine_durable(node->sm);
@@ -506,11 +512,11 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
                                        .applied = frame->snapshot_open.applied,
                                        .max_size = frame->snapshot_open.max_size };
         if (choose_snapshot(node, receiver)) {
-            /* The follower may have restarted its fetch only because this node's disk is slow.
-             * Reads for its earlier chunk requests are then still queued, tagged with the old
-             * `receiver->number`.  Keep that number if the snapshot is the same.  Otherwise those
-             * chunks would be discarded and read again, which would load the slow disk even
-             * more. */
+            /* The follower may have restarted its fetch only because this node's disk is slow.  The
+             * disk reads for its earlier chunk requests are then still queued, tagged with the old
+             * `receiver->number`.  With a new number, those chunks would be discarded and read
+             * again, which would load the slow disk even more.  So keep the old number if the
+             * snapshot is the same. */
             if (receiver->snapshot == before.snapshot)
                 receiver->number = before.number;
             return;

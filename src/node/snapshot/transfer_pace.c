@@ -9,10 +9,11 @@
 
 #include <holdfast/arithmetic.h>
 
-/* GROWTH_PART: each increase raises a transfer's rate limit by 1/GROWTH_PART of its value.
+/* GROWTH_PART: when a transfer's rate limit is raised, it grows by 1/GROWTH_PART.
  *
- * BURST_US: a timer may fire a millisecond late, and such delays would keep a transfer below its
- * rate limit.  So a transfer that has fallen behind may catch up, but by no more than this time. */
+ * BURST_US: the rate limit gives each chunk a time at which it is due.  Timers may fire a
+ * millisecond late, and these delays would add up and slow the transfer down.  So after a delay,
+ * the next chunks are due sooner.  They make up for at most BURST_US of delay. */
 enum { GROWTH_PART = 8, BURST_US = 2000 };
 
 void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t commits,

@@ -202,9 +202,9 @@ uint64_t charge_limit_lacking_bytes(const struct node *node)
     const struct charge_limit *limit = node->charge_limit;
     uint64_t needed = max_u64(limit->need.free_bytes, limit->waiter_bytes);
     uint64_t lacking = excess(needed, limit->quorum.with_leader.free_bytes);
-    /* Ask for a compaction only once every voter has reported its free space.  A compaction cannot
-     * be undone, and a report that is still to come may show that a majority has enough space after
-     * all.  So may the report of a voter that was added after the reports were combined. */
+    /* A compaction cannot be undone, so do not ask for one on incomplete information.  A voter that
+     * has not been counted yet may have enough space to complete a majority.  That can be a voter
+     * whose report is still missing, or one that was added after `limit->quorum` was computed. */
     if (lacking == 0 || !limit->quorum.is_known || !limit->has_all_reports ||
         limit->configuration_index != configs_last_index(node))
         return 0;

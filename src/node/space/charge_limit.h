@@ -45,9 +45,10 @@ enum space_outcome { SPACE_ADMITTED, SPACE_AWAITED, SPACE_REFUSED };
 enum space_outcome charge_limit_request_space(struct node *node, const struct op *op,
                                               uint64_t pending_charge);
 
-/* Returns how many bytes of history the leader should compact early to make room for a write that
- * is waiting or was recently refused.  Returns 0 if there is no such write, or if a majority has
- * enough space.  That majority need not include the leader. */
+/* Returns how many bytes of free space are lacking for a write that is waiting or was recently
+ * refused.  The leader should compact the history to free that much.  Returns 0 if there is no such
+ * write, or if a majority has enough space.  Also returns 0 if only a majority without the leader
+ * has enough, and another member can take over as leader. */
 uint64_t charge_limit_lacking_bytes(const struct node *node);
 
 /* In a cluster of two data nodes and a witness (a voter without data), returns the free space of

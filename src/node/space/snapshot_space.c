@@ -59,10 +59,10 @@ void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
 void snapshot_space_run(struct node *node, struct snapshot_space *space)
 {
     struct snapshot_facts facts = snapshot_facts(node, space);
-    /* Keep `file_bytes` up to date: it is the size of the state file from which this snapshot is
-     * read.  A defragmentation or the installation of another snapshot may replace that file.  This
-     * snapshot then still reads the old file, but space_last_sample measures the new one.  So keep
-     * the old size in that case. */
+    /* The snapshot is read from the state file, which may grow, so update `file_bytes` from the
+     * latest sample.  Stop updating once a defragmentation or an installed snapshot has replaced
+     * that file.  The samples then measure the new file, while this snapshot still reads the old
+     * one. */
     if (!facts.is_file_replaced) {
         uint64_t allocated_bytes = space_last_sample(node)->state.space.allocated_bytes;
         space->file_bytes = max_u64(space->file_bytes, allocated_bytes);

@@ -37,8 +37,8 @@ enum {
 /* The node's record of the disk space that it has asked one store to allocate. */
 struct allocator {
     struct store_demand demand;
-    /* The last time at which a write that waits for space asked for `demand.wanted_bytes` to be
-     * allocated. */
+    /* The time at which `demand.wanted_bytes` was last requested.  A request that is not repeated
+     * within TICK_MS is dropped. */
     uint64_t wanted_ms;
     /* True if we asked the store to allocate more disk blocks after the last measurement.  The file
      * may then have grown, so space_on_storage measures again. */
@@ -57,8 +57,8 @@ struct space {
 
     struct allocator state_allocator;
     struct state_budget state_budget;
-    /* The state machine keeps a running estimate of the disk space that all writes have used
-     * (`charged`).  This is its value when the free space was last measured. */
+    /* The value of statemachine_account().charged when disk space was last measured.  `charged` is
+     * a running estimate of the disk space that all writes have used. */
     uint64_t measured_charged;
     /* The value of `node->stats.flushes` when disk space was last measured. */
     uint64_t measured_flushes;
@@ -143,12 +143,13 @@ const struct space_sample *space_sample_now(struct node *node)
     }
     sample_log(node);
     sample_state(node);
-    /* If this node has no space to apply entries, it reports no free space for its state
-     * (`free_bytes`) or its log (`entry_bytes`).  The leader then does not count on this node when
+    /* If this node has no space to apply entries, it reports 0 bytes free for both its state
+     * (`free_bytes`) and its log (`entry_bytes`).  The leader then does not count on this node when
      * it checks whether a majority has space for a write.
      *
-     * With `logs_only`, the other voters have no majority without this node.  It then still reports
-     * its log's free space, or else the cluster could not even commit a delete. */
+     * The exception is `logs_only`, which is set if no majority exists without this node.  The node
+     * then reports its log's real free space.  With 0, the cluster could not even commit a
+     * delete. */
     if (node_is_out_of_space(node)) {
         sample->report.free_bytes = 0;
         if (!node->modes.logs_only)
@@ -223,9 +224,9 @@ bool space_wants_flush(const struct node *node)
 
 /* Returns true if a lack of disk space keeps the node from applying entries.
  *
- * If there are changes to flush, the flush may free space.  The node is then stuck only once the
- * flush has been blocked for BLOCKED_FLUSH_MS.  With nothing to flush, the node is stuck as soon as
- * an entry waits for space. */
+ * A flush may free space.  So while there are changes to flush, this returns true only after the
+ * flush itself has been blocked for BLOCKED_FLUSH_MS.  With nothing to flush, it returns true as
+ * soon as an entry waits for space. */
 static bool cannot_apply(const struct node *node)
 {
     const struct space *space = node->space;
@@ -246,8 +247,10 @@ bool space_is_stalled(const struct node *node)
     return node->space->stalled_since_ms != 0;
 }
 
-/* A snapshot is not needed while another process (`pinned_by`) holds an LMDB read transaction that
- * keeps free pages from being reused.  The space returns by itself when that transaction ends. */
+/* A node that has no space to apply the log can catch up from a snapshot instead.  But the space
+ * may be short only because another process (`pinned_by`) has an LMDB read transaction open, which
+ * keeps free pages from being reused.  Do not ask for a snapshot then: the space returns when that
+ * transaction ends. */
 bool space_needs_snapshot(const struct node *node)
 {
     const struct space *space = node->space;
@@ -283,9 +286,9 @@ bool space_take_for_log(struct node *node, uint64_t bytes)
     return true;
 }
 
-/* Only uncommitted entries that hold commands are checked against the log's free space.  A leader's
- * no-op entry and configuration entries are exempt, because they are small and the cluster cannot
- * work without them.  They use pages that the log keeps in reserve. */
+/* Two kinds of entry are accepted without a check for space.  Entries up to `node->commit` need no
+ * space, because this node already has them.  No-op and configuration entries are small, and the
+ * cluster cannot work without them, so they use pages that the log keeps in reserve. */
 bool space_accepts_entries(struct node *node, const struct record *records,
                            const struct slice *bytes, uint32_t n)
 {
@@ -295,13 +298,13 @@ bool space_accepts_entries(struct node *node, const struct record *records,
             size += bytes[i].size;
     if (size == 0)
         return true;
-    /* Refuse new entries while this node has no space to apply them.  The node will need a
-     * snapshot, and may have to delete its state to make room for it.  That is safe only if the
-     * snapshot is newer than every entry that the node has acknowledged.  If the log kept growing,
-     * no snapshot would ever be new enough.
+    /* Refuse new entries while this node has no space to apply them.  To catch up, the node may
+     * have to delete its state and fetch a snapshot.  It may do that only if the snapshot is ahead
+     * of its own log, or it could lose entries that it has acknowledged.  So the log must stop
+     * growing, to let a snapshot overtake it.
      *
-     * The exception is `logs_only`, which means that the other voters have no majority without this
-     * node. */
+     * But if the other voters have no majority without this node (`logs_only`), refusing would stop
+     * the cluster.  The node then keeps accepting entries. */
     if (space_is_stalled(node) && !node->modes.logs_only)
         return false;
     return space_take_for_log(node, size);

@@ -67,12 +67,13 @@ uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry
 /* Returns true if the write buffer should be flushed now in order to free disk space. */
 bool space_wants_flush(const struct node *node);
 /* Returns true if this node is *stalled*: it has no space to store or to apply committed entries.
- * That happens if the other members have more space than this one, or if an old read transaction
- * keeps this node's free pages from being reused. */
+ * For example, members with larger disks may have committed more than this node can hold.  Or an
+ * old read transaction may keep this node from reusing its free pages. */
 bool space_is_stalled(const struct node *node);
 /* Returns true if this node should ask for a snapshot, because it has lacked the disk space for
- * committed entries for several seconds.  Later entries may delete keys and free space, but the
- * node cannot apply the log that far.  A snapshot already includes those deletes. */
+ * committed entries for several seconds.  Later entries may delete keys, but the node is stuck
+ * before those entries and cannot reach them.  In a snapshot those keys are already deleted, so a
+ * snapshot may fit. */
 bool space_needs_snapshot(const struct node *node);
 
 /* ---- the log */

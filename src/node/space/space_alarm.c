@@ -123,14 +123,14 @@ void space_alarm_on_new_state(struct space_alarm *alarm)
 
 static bool is_disk_low(const struct space_sample *sample, const struct state_account *account)
 {
-    /* The disk counts as low when it is over 80% full, counting only the space of the current keys
-     * (`keys_bytes`) and the free space.  The free space is then less than a quarter of
-     * `keys_bytes`. */
+    /* The disk counts as low if the current keys fill over 80% of the space available to them,
+     * which is `keys_bytes` plus the free space.  That is the same as: free space < keys_bytes /
+     * 4. */
     uint64_t keys_bytes = account->data_bytes + account->durable.prepaid;
     uint64_t warn_below = max_u64(keys_bytes / (LOW_DIVISOR - 1), DISK_RESERVE_BYTES);
-    /* The disk also counts as low if less than LOG_LEAVES_DISK_BYTES of it is free, however much
-     * room the node's own files still have.  The node always leaves that much free, so another
-     * program must have filled the disk. */
+    /* The disk also counts as low if the file system has less than LOG_LEAVES_DISK_BYTES free, even
+     * if there is still unused space inside the node's files.  The node never takes those last
+     * bytes itself, so their loss means that another program is filling the disk. */
     bool is_disk_exhausted = store_usable_disk_bytes(&sample->state.space) < LOG_LEAVES_DISK_BYTES;
     return sample->report.free_bytes < warn_below || is_disk_exhausted;
 }
@@ -158,8 +158,9 @@ void space_alarm_status(const struct space_alarm *alarm, const struct node *node
     out->no_space = alarm->is_raised || out->at_quota;
     out->space_low = is_disk_low(sample, &account) || is_near_quota(&account);
     out->pinned_by = alarm->pinned_by;
-    /* Report which resource is running out.  SHORTAGE_BLOCKS (a full disk) is only the default, so
-     * prefer a more specific cause from the state store or the log store. */
+    /* Report which resource is running out.  The state store and the log store each name one, and
+     * say SHORTAGE_BLOCKS (a full disk) if they know of no other cause.  So if the state store says
+     * SHORTAGE_BLOCKS, use the log store's answer, which may be more specific. */
     if (alarm->is_raised || is_disk_low(sample, &account))
         out->shortage =
             state->space.shortage != SHORTAGE_BLOCKS ? state->space.shortage : log->space.shortage;

@@ -19,14 +19,14 @@ struct space_alarm {
      * the pid of the reading process.  Otherwise it is 0. */
     long pinned_by;
 
-    /* When space was last found to be low.  Reset to 0 once "space is no longer low" has been
-     * logged. */
+    /* The last time at which space was found to be low.  This field is reset to 0 once "space is no
+     * longer low" has been logged. */
     uint64_t low_ms;
     uint64_t next_disk_warning_ms, next_quota_warning_ms;
 
-    /* The quota and the size of the data (capped at the quota) at the time of the last write that
-     * the quota refused.  `refused_quota` is reset to 0 once the data shrinks or the quota
-     * changes. */
+    /* `refused_quota` is nonzero while the quota counts as used up.  When the quota refuses a
+     * write, these fields record the quota and the size of the data (at most the quota).  Once the
+     * data shrinks below that size or the quota changes, `refused_quota` is reset to 0. */
     uint64_t refused_quota, refused_data_bytes;
     /* True if this node has logged a warning that its --quota differs from the leader's, and the
      * two still differ. */

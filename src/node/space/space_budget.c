@@ -116,17 +116,17 @@ struct log_budget space_budget_log(const struct log_facts *facts)
 /* ---- the state */
 
 enum {
-    /* A flush of the state must leave this many bytes of the disk free for the log.  New writes are
-     * admitted only if they leave all of DISK_RESERVE_BYTES free.  A flush may go further, so that
-     * a node that is slightly short of space can still apply committed entries. */
+    /* A flush of the state must leave this many bytes of the disk free for the log.  New writes
+     * must leave all of DISK_RESERVE_BYTES free, but a flush may use half of that reserve.  A node
+     * that is slightly short of space can then still apply committed entries. */
     FLUSH_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
     /* On a copy-on-write file system, blocks that the store has preallocated are no guarantee of
      * space: after a file system snapshot, overwriting them needs new blocks.  So new data must
      * also fit into the disk's free space, with this many bytes left over. */
     COPY_ON_WRITE_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* A client's transaction that runs out of space stops halfway, so the node learns only how much
-     * space it needed up to that point (`wanted_bytes`).  The node allocates this many times that
-     * amount, so that a large transaction succeeds after few attempts. */
+    /* A client's transaction stops as soon as it runs out of space.  `wanted_bytes` is what it
+     * needed up to that point, and the whole transaction may need more.  So the node allocates
+     * WANTED_FACTOR * `wanted_bytes`, which lets a large transaction succeed after few attempts. */
     WANTED_FACTOR = 2,
     /* If the state has fewer free pages than this, a burst of writes could soon fill it.  Its space
      * then counts as tight: the node deletes compacted history and unused snapshots at once,
@@ -151,9 +151,9 @@ struct state_budget space_budget_state(const struct state_facts *facts)
     uint64_t capacity_bytes = capacity(file, DISK_RESERVE_BYTES);
     uint64_t free_bytes = excess(capacity_bytes, occupied);
     /* Each write is charged the bytes that it may add to the file, and `charge_limit` caps the
-     * running total of all charges.  On top of the total at the last flush, the limit allows what
-     * still fits into the file: `allocated_bytes` - `occupied`.  That difference may be
-     * negative. */
+     * running total of all charges.  The limit is the total at the last flush, plus the room that
+     * is left in the file (`allocated_bytes` - `occupied`).  If `occupied` exceeds
+     * `allocated_bytes`, the limit is lower than that total. */
     uint64_t charge_limit = excess(facts->flushed.charged + file->allocated_bytes, occupied);
     if (file->copies_on_write) {
         uint64_t disk_bytes = min_u64(store_usable_disk_bytes(file), INT64_MAX);
@@ -189,10 +189,10 @@ bool space_reserves_fit(const struct state_stats *state, struct charges flushed,
 /* ---- the write buffer */
 
 enum {
-    /* The state's file has STATE_RESERVE_PAGES spare pages.  Applying log entries must leave this
-     * many of them unused.  The state machine is told how many rows it may change, but it can stop
-     * only between operations, and so may change a few more.  The margin has room for those
-     * rows. */
+    /* Applying log entries must leave this many of the state file's spare pages unused.  This is a
+     * safety margin.  The state machine gets a limit on the rows that it may change
+     * (space_budget_rows), but cannot stop in the middle of an operation.  So it may exceed the
+     * limit by a few rows, and those rows need pages too. */
     ENTRY_MARGIN_PAGES = STATE_RESERVE_PAGES / 2,
     /* Deleting compacted history must leave this many of the state file's spare pages unused.  This
      * margin is smaller than ENTRY_MARGIN_PAGES, so that the deletion can still run, and free
@@ -226,9 +226,9 @@ uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_b
     return spare / pages(&state->space, STATE_ROW_REWRITE_PAGES);
 }
 
-/* The largest possible write stores a command of the maximum size, and also copies all existing
- * data, as a revert can.  One byte of data may take up to CHARGE_PER_BYTE_MAX bytes on disk: keys
- * are stored in several tables, and the pages of those tables may be half empty. */
+/* The worst case is a command of the maximum size that also writes a new version of every stored
+ * key, as a revert of all keys can.  Each byte of that data may take up to CHARGE_PER_BYTE_MAX
+ * bytes on disk, because keys are stored in several tables, whose pages may be half empty. */
 uint64_t space_budget_largest_charge(uint64_t stored_bytes)
 {
     enum { CHARGE_PER_BYTE_MAX = 16 };

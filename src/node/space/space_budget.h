@@ -44,8 +44,8 @@ struct log_budget {
     /* The size of the largest entry that the log could take if its file grew and its old entries
      * were dropped. */
     uint64_t entry_bytes;
-    /* How many more bytes the log can hold without using the disk's reserve.  Old entries that are
-     * kept for followers must not use that reserve. */
+    /* How many more bytes the log can hold while leaving DISK_RESERVE_BYTES of the disk free.  Log
+     * compaction uses this number to decide how many old entries it can afford to keep. */
     uint64_t free_bytes;
     /* True if space is so short that the log should drop every entry whose changes are already
      * flushed to the state's file. */

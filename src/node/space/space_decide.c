@@ -1,15 +1,15 @@
 /* space_decide.c - decides what to do when disk space is short.  The main function,
  * space_decide_write, tells the leader whether to propose a write, delay it or refuse it.
  *
- * Safety does not depend on these decisions.  Each write has a *charge*, the most bytes that it can
- * add to the state's file.  The state machine refuses an entry that would take the total charge
- * over a limit (src/statemachine/charges.c).  The leader checks first only to avoid logging such an
- * entry, and to allow time for space to be freed.
+ * Each write has a *charge*, the most bytes that it can add to the state's file.  The state machine
+ * refuses an entry that would take the total charge over a limit (src/statemachine/charges.c).  So
+ * a wrong decision here cannot overfill that file.  The leader checks first only to avoid logging
+ * such an entry, and to allow time for space to be freed.
  *
- * The state machine lets some small writes exceed the limit by a certain amount, the *overdraft*.
- * The leader does not track how much of the overdraft is left, and proposes such a write with a
- * charge of 0.  If the overdraft is used up, the state machine refuses the write and reports the
- * real charge.  The leader then decides again with that charge, as for any put. */
+ * Some small writes, such as claiming a job from a queue, may exceed the limit by a margin.  Only
+ * the state machine checks that margin.  So the leader first treats such a write as having a charge
+ * of 0.  If the margin is used up, the state machine refuses the write and reports its real charge.
+ * The leader then repeats its decision with the real charge. */
 #include "space_decide.h"
 
 #include <holdfast/arithmetic.h>
@@ -18,15 +18,17 @@
 /* ---- writes */
 
 enum {
-    /* The alarm `no_space` is raised when less than one step (64 pages) of space is free.  A
-     * workload that only overwrites keys should never raise it, because compacting the old versions
-     * frees the space again.  So if a write would leave fewer than this many steps free (the
-     * *headroom*), and a compaction could help, the write waits for that compaction. */
+    /* The free space that a write should leave, in steps of 64 pages (`step_bytes`).  If a write
+     * would leave less, and compacting the history could help, the write waits for the compaction.
+     *
+     * This margin keeps the alarm `no_space` off, which is raised when less than one step is free.
+     * Without the margin, a workload that only overwrites keys would raise the alarm, although a
+     * compaction can free all the space that its old versions take. */
     HEADROOM_STEPS = 2,
     /* A leader that lacks space for a write may hand the leadership to a member with more space.
-     * That member must have room for the write plus this many times `step_bytes`.  Even equal disks
-     * differ a little at any moment, so without this margin the leadership would bounce between
-     * full members. */
+     * That member must have room for the write, plus a margin of this many steps of 64 pages.
+     * Members with equally full disks report slightly different free space at any moment.  Without
+     * the margin, they would keep passing the leadership back and forth. */
     SUCCESSOR_EXTRA_STEPS = 8,
     /* A write that lacks disk space waits at most this long for a compaction to free some.  The
      * limit ensures that the client of a full cluster gets a refusal instead of a timeout. */
@@ -67,9 +69,9 @@ static bool compaction_may_help(const struct leader_facts *leader, const struct 
 /* Returns the free space that a majority of the voters must have before the write is accepted.
  * Normally that is write->charge, the most bytes that the write can add.
  *
- * A write that takes the last free space raises the alarm `no_space`.  If compacting the history
- * can avoid that, the result also includes headroom().  The write then waits for the compaction
- * instead of filling the disk. */
+ * A write that takes the last free space would raise the alarm `no_space`.  So if compacting the
+ * history could free enough space, this function demands a safety margin as well, headroom().  The
+ * write then waits for the compaction instead of filling the disk. */
 static uint64_t needed_by(const struct leader_facts *leader, const struct write_facts *write)
 {
     if (write->charge == 0)
@@ -80,14 +82,13 @@ static uint64_t needed_by(const struct leader_facts *leader, const struct write_
     return leaves_headroom ? with_headroom : write->charge;
 }
 
-/* Returns true if there is disk space for the write.  There are three checks:
- *   - The write's entry must fit into the logs of a majority of the voters.
- *   - The data that it adds must stay within `logged->charge_limit`.  That limit was replicated
- *     through the Raft log, and the state machine will enforce it.
- *   - The data must also fit into the space that a majority has last reported, which may be less.
+/* Returns true if there is disk space for the write.  The data that the write adds must stay within
+ * `logged->charge_limit`, a limit that was replicated through the Raft log and that the state
+ * machine will enforce.
  *
- * Until a majority has reported to a new leader (`quorum->is_known`), only the second check
- * applies. */
+ * Once a majority of the voters has reported its space to this leader (`quorum->is_known`), the
+ * write must fit into that space too.  Its entry must fit into those voters' logs, and its data
+ * into their states. */
 static bool is_promised_space(const struct leader_facts *leader, const struct write_facts *write)
 {
     const struct space_quorum *quorum = &leader->quorum;
@@ -117,9 +118,10 @@ static bool successor_may_help(const struct leader_facts *leader, const struct w
         *free_bytes = 0;
         return true;
     }
-    /* A successor normally needs room for the write plus a margin, so that the leadership does not
-     * bounce between nearly full members.  The margin is waived if the write does not even fit into
-     * this leader's own log. */
+    /* The new leader must normally have room for the write plus a margin.  Without the margin, the
+     * leadership could bounce between nearly full members.  But if the write does not even fit into
+     * this leader's log, the only alternative to a handover is to refuse the write.  Room for the
+     * write alone is then enough. */
     bool own_log_fits = fits_log(leader, write, &leader->own);
     *free_bytes = own_log_fits ? successor_free_bytes(leader, write->charge) : write->charge;
     return others->free_bytes >= *free_bytes && fits_log(leader, write, others);
@@ -159,7 +161,8 @@ struct write_decision space_decide_write(const struct leader_facts *leader,
  * the time, so to save log entries it is proposed only in these cases:
  *   - It has fallen by more than `step_bytes`.
  *   - It has risen, and a write is waiting for space.
- *   - It has risen by more than `step_bytes`, and by more than is left under the old limit. */
+ *   - It has risen by more than `step_bytes`, and the rise more than doubles the space that is
+ *     still available for writes. */
 bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 {
     const struct state_account *logged = &leader->logged;
@@ -183,10 +186,11 @@ struct compaction_need space_decide_need(const struct leader_facts *leader,
     const struct space_quorum *quorum = &leader->quorum;
     uint64_t data_bytes = leader->logged.data_bytes;
 
-    /* After a write is refused for lack of space, `need.free_bytes` asks compaction to make room
-     * for a retry.  That request must not keep discarding history that is newer than the refusal.
-     * So once the older history is compacted, lower the request to headroom(), which is just enough
-     * for the cluster not to count as full. */
+    /* A write that is refused for lack of space raises `need.free_bytes`, so that compaction makes
+     * room for a retry.  If the write is too large ever to fit, the leader would go on discarding
+     * all new history.  So give up on that write once all history from before its refusal is
+     * compacted.  From then on aim for at most headroom() free bytes, which is just enough for the
+     * cluster not to count as full. */
     if (compacted >= need.refused_revision)
         need.free_bytes = min_u64(need.free_bytes, headroom(leader));
 
@@ -199,9 +203,9 @@ struct compaction_need space_decide_need(const struct leader_facts *leader,
     bool is_full = quorum->with_leader.free_bytes < headroom(leader);
     need.peak_data_bytes = is_full ? max_u64(need.peak_data_bytes, data_bytes) : data_bytes;
 
-    /* `need.free_bytes` is the free disk space that a compaction should achieve.  No compaction is
-     * needed once a majority of the voters has that much free.  A majority without this leader is
-     * enough, because another leader could then accept the writes. */
+    /* An early compaction aims to get `need.free_bytes` of free disk space on a majority of the
+     * voters.  Drop that goal once a majority has the space.  The majority need not include this
+     * leader, because one of its members could take over and accept the writes. */
     uint64_t free_bytes =
         max_u64(quorum->with_leader.free_bytes, quorum->without_leader.free_bytes);
     if (need.free_bytes <= free_bytes)
@@ -217,14 +221,14 @@ bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t nee
 /* ---- flushes and reports */
 
 enum {
-    /* An unflushed write is counted against the free space at its worst-case size.  The real size
-     * is usually smaller, and a flush gives the difference back.  A node flushes for that purpose
-     * once its unflushed writes count for more than an eighth of its free space. */
+    /* Until a write is flushed, the node reserves disk space for the write's worst-case size.  The
+     * real size is usually smaller, so a flush releases part of the reserved space.  The node
+     * therefore flushes once the reserved space exceeds an eighth of its free space. */
     UNFLUSHED_DIVISOR = 8,
-    /* Deleting old versions of keys frees their disk space only at the next flush.  Until then,
-     * writes might have to wait for that space.  So a node flushes such deletions at once if its
-     * history (the changes since the last compaction) is at least a quarter as large as its free
-     * space. */
+    /* Deleting old versions of keys frees their disk space only at the next flush, and writes might
+     * have to wait for that space.  The delay matters if old versions take much space compared with
+     * what is free.  So a node flushes such deletions at once if the changes since the last
+     * compaction are at least a quarter as large as its free space. */
     HISTORY_DIVISOR = 4,
 };
 
@@ -241,9 +245,9 @@ bool space_decide_flush(const struct flush_facts *facts)
 bool space_decide_report(const struct space_report *now, const struct space_report *before,
                          bool is_tight)
 {
-    /* The free space of the state and of the log changes all the time.  A change is worth reporting
-     * at once only when so little is left that the exact figure may decide whether a write is
-     * admitted. */
+    /* Free space changes all the time, so most changes can wait for the regular report.  The
+     * exception is when the state or the log is nearly full: the exact figure may then decide
+     * whether a write is admitted. */
     bool is_log_tight = min_u64(now->entry_bytes, before->entry_bytes) < COMMAND_SIZE_MAX;
     bool state_matters = is_tight && now->free_bytes != before->free_bytes;
     bool log_matters = is_log_tight && now->entry_bytes != before->entry_bytes;
@@ -255,8 +259,9 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 
 enum {
     /* While a snapshot or backup is being sent, its read transaction keeps LMDB from reusing freed
-     * pages.  Up to this many bytes of those pages are tolerated even on a full disk, so that a
-     * backup can run without free space. */
+     * pages.  The node may abort a transfer that pins too many pages.  But a transfer that makes
+     * progress may pin this many additional bytes even on a full disk, so that a backup can run
+     * without free space. */
     PINNED_BYTES_ALLOWED = 1024 * 1024,
     /* An outgoing snapshot's read transaction keeps LMDB from reusing freed pages.  Once those
      * pages exceed 1/SPOOL_DIVISOR of the snapshot's size, it pays to copy the snapshot to a
@@ -275,13 +280,17 @@ bool space_decide_spool(const struct snapshot_facts *facts)
 }
 
 /* Returns true if this node must stop sending a snapshot, to get back the disk space that the
- * snapshot occupies.  That is the case if the snapshot occupies more space than is left for writes,
- * and we cannot afford to wait for the receiver.
+ * snapshot occupies.
  *
- * How long we can wait depends on where the snapshot is read from.  A temporary file, or an old
- * state file that has since been replaced, does not grow.  So we can wait until the disk is nearly
- * full.  An open LMDB read transaction is more urgent, because with every flush it keeps more pages
- * from being reused. */
+ * In general, a transfer is aborted only if the snapshot occupies more space than is left for
+ * writes, and there is a further reason not to wait.  A stalled receiver is always such a reason.
+ * A nearly full disk is another, if the snapshot is in a temporary file or in a replaced state
+ * file.
+ *
+ * The code after the switch handles a snapshot that could not be moved to a temporary file.  Its
+ * LMDB read transaction is still open, and keeps more pages from being reused with every flush.
+ * That growth is also a reason not to wait.  And if the node has no space to apply entries, such a
+ * transfer is always aborted. */
 bool space_decide_abort_transfer(const struct snapshot_facts *facts)
 {
     bool file_must_go = facts->is_receiver_stalled || facts->is_tight;

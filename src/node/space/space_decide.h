@@ -38,11 +38,10 @@ struct leader_facts {
 
 struct write_facts {
     uint64_t command_bytes;
-    /* The most bytes that the write is expected to add to the state's file.  It is 0 if the write
-     * might do nothing but delete, such as a transaction with a branch that has only deletes. */
+    /* An estimate of how many bytes the write will add to the state's file.  A transaction with a
+     * branch that only deletes gets 0, so that a full cluster still lets it through. */
     uint64_t charge;
-    /* The most bytes that other writes are expected to add to the state's file: those that the
-     * leader has accepted, but not yet applied. */
+    /* The sum of `charge` over the writes that the leader has accepted, but not yet applied. */
     uint64_t pending_charge;
     uint64_t waited_us; /* The time since the write arrived, or was last proposed. */
     bool is_revert;
@@ -57,10 +56,10 @@ enum write_verdict {
     /* A majority of the voters has allocated disk space for the write, so the leader proposes
      * it. */
     WRITE_ADMIT,
-    /* The write waits while the members allocate disk space for it.  The leader then appends a log
-     * entry that raises the charge limit, the cap on the bytes that writes may add to the state.
-     * This verdict applies if a majority has enough free space, or if too few voters have reported
-     * their space yet. */
+    /* A majority has enough free disk space for the write, or too few voters have reported their
+     * space to tell.  The write waits until the members have allocated the space, and the leader
+     * has raised the charge limit (the replicated cap on the bytes that writes may add to the
+     * state). */
     WRITE_WAIT_FOR_LIMIT,
     /* Only the leader lacks space, so it transfers the leadership while the write waits. */
     WRITE_HAND_OVER,
@@ -102,15 +101,15 @@ struct compaction_need {
     uint64_t free_bytes;
     /* The state machine's revision when the leader last refused a write for lack of space. */
     uint64_t refused_revision;
-    /* The peak size of the live data since a majority of the members ran out of disk space.  It
-     * shows whether clients have deleted data since then.  While a majority has space, this is
-     * simply the current size. */
+    /* The largest size that the live data has had since the cluster became full.  If the data is
+     * now smaller than this, clients have deleted some, and a compaction can free that space.
+     * While the cluster is not full, this field simply follows the current size. */
     uint64_t peak_data_bytes;
 };
 
-/* When disk space runs short, the leader compacts the history ahead of schedule.  This function
- * updates how much free space that compaction should achieve.  `need` is the previous result, and
- * `leader` has the current free space and data size.  `compacted` is the revision up to which the
+/* When disk space runs short, the leader compacts the history ahead of schedule.  `need` holds the
+ * goal of that compaction, in bytes of free space.  Returns `need`, brought up to date with the
+ * current free space and data size in `leader`.  `compacted` is the revision up to which the
  * history is already compacted. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted);
@@ -127,7 +126,8 @@ struct flush_facts {
     /* An upper bound on the space that flushing the write buffer can take in the state's file. */
     uint64_t unflushed_charge;
     uint64_t history_bytes; /* The size of the changes since the last compaction. */
-    /* True if the write buffer holds deletes of old key versions that a compaction has dropped. */
+    /* True if compacted versions of keys have been deleted in the write buffer, but not yet in the
+     * state's file. */
     bool has_unflushed_sweep;
     /* True if the state has so little free space (under 16,384 pages) that space should be
      * reclaimed at once. */

@@ -20,15 +20,14 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
                                .demand = demand };
 }
 
-/* Returns the `used_bytes` to assume for the state while a flush is in progress.
+/* Returns the `used_bytes` to assume for the state while a flush is in progress.  Normally that is
+ * `used_before`, the size before the flush.  The store's current size may already include the
+ * flushed writes, while the state machine still counts them as unflushed.  Using the current size
+ * would count those writes twice.
  *
- * The writer thread commits a flush before the state machine learns of it.  In between, the flushed
- * writes would count twice: as pages in the store, and as unflushed writes.  So keep using the size
- * from before the flush, `used_before`.
- *
- * On a copy-on-write file system, return the new size if it is smaller.  There `allocated_bytes`
- * shrinks together with `used_bytes`.  Subtracting the old `used_bytes` from the new
- * `allocated_bytes` would show too little free space. */
+ * The exception is a flush that shrinks the state on a copy-on-write file system.  There
+ * `allocated_bytes` shrinks at once too.  The free space is `allocated_bytes` minus `used_bytes`,
+ * so it would look too small with the old size. */
 static uint64_t used_bytes_during_flush(const struct state_stats *now, uint64_t used_before)
 {
     return now->space.copies_on_write ? min_u64(used_before, now->used_bytes) : used_before;

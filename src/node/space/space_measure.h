@@ -18,8 +18,8 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
  * space budget.
  *
  * On entry, `stats` must hold the previous measurement, because its `used_bytes` is reused while a
- * flush is in progress.  A fresh value could already include the writes of that flush, which still
- * count as unflushed too. */
+ * flush is in progress.  A fresh value could count the writes of that flush twice: in `used_bytes`,
+ * and again as unflushed. */
 struct state_facts space_measure_state(const struct node *node, struct state_stats *stats,
                                        struct store_demand demand);
 

@@ -13,16 +13,18 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The disk space that a majority of the voters has.  For example, if the leader has 10 bytes free
- * and its two followers have 20 and 30, then `with_leader` has 10 and `without_leader` has 20.
+/* The most disk space that every voter in some majority has.  For example, the leader has 10 bytes
+ * free, and its two followers have 20 and 30.  Any majority with the leader is limited by the
+ * leader's 10, so `with_leader` has 10.  The majority of the two followers is limited by the 20, so
+ * `without_leader` has 20.
  *
  * Each field of struct space_report is computed separately, except `wanted_bytes`, which is always
  * 0.  A voter that has not reported counts as having no space. */
 struct space_quorum {
     bool is_known; /* True if a majority of the voters, counting the leader, has reported. */
     struct space_report with_leader; /* The space that a majority including the leader has. */
-    /* The space that a majority without the leader has.  If it exceeds `with_leader`, another
-     * leader could accept writes that this leader cannot. */
+    /* The same as `with_leader`, but for a majority that consists only of followers.  If this
+     * amount is larger, another leader could accept writes that this leader has no space for. */
     struct space_report without_leader;
 };
 

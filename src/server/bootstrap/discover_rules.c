@@ -266,9 +266,10 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct whois_reply *reply = &round->replies[i];
-        /* Keep querying the nodes in `ready` and `left`, even if DNS stops listing them.  This node
-         * has offered to form a cluster with those nodes, and they may act on the offer.  An
-         * address that did not answer could belong to one of them, so keep that address too. */
+        /* This node has offered to form a cluster with the nodes in `ready`, and earlier with those
+         * in `left`.  Those nodes may act on the offer, and this node must find out whether they
+         * do.  So keep querying their addresses, even if DNS stops listing them.  Also keep an
+         * address that did not answer, because it could belong to one of those nodes. */
         bool silent = reply->kind == WHOIS_NONE && discovery->ready.n + discovery->left.n > 0;
         if (silent || has(&discovery->ready, reply->raft_addr) ||
             has(&discovery->left, reply->raft_addr))

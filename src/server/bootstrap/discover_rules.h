@@ -68,10 +68,10 @@ struct discovery {
     /* The addresses that DNS returned in the previous round, if `has_previous` is set. */
     struct contacts before;
     bool has_previous;
-    /* The addresses to query in the next round even if DNS no longer returns them, so that this
-     * node stays in touch with the nodes in `ready` and `left`.  The list has the addresses at
-     * which those nodes answered.  It also has the addresses that did not answer, which may belong
-     * to those nodes. */
+    /* The addresses to query in the next round, even if DNS no longer returns them.  They keep this
+     * node in touch with the nodes in `ready` and `left`.  An address is listed if one of those
+     * nodes answered there.  A silent address is listed too, because one of those nodes may be
+     * behind it. */
     struct contacts known;
 };
 

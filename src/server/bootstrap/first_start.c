@@ -127,13 +127,13 @@ static void use_stored_members(struct process *process)
     }
 }
 
-/* Empties the data directory if its node has never voted or stored an entry, and the stored
- * identity may be wrong.  The identity may be wrong in two cases:
+/* Empties the data directory if the identity stored there may be wrong.  A node that has ever voted
+ * or stored an entry keeps its directory.  The identity may be wrong in two cases:
  *   - The flags now ask for a different cluster.  For example, the operator has corrected a
  *     mistyped --peers, or has switched to --join.
  *   - The node is a witness (a voter without data), according to the directory or the flags.
- *     A witness copies the cluster id from its peers, and the peers may have got a new id
- *     since, by being restored from a backup.
+ *     A witness copies the cluster id from its peers.  If the peers have since been restored
+ *     from a backup, they have a new id.
  *
  * Sets *cleared if the directory was emptied.  On failure, returns false with a message in
  * `why`. */
@@ -178,11 +178,10 @@ static bool refuse_other_kind(const struct process *process, const char *path, c
                   was_witness ? "with" : "without");
 }
 
-/* Reads the node's identity from its data directory, which takes precedence over --peers.
- *
- * If there is no directory but the node has --join or --discover, records in `process` that the
- * node must join or discover a cluster.  If the node has none of the three, sets *known to false;
- * the node must then bootstrap a new cluster.
+/* Finds out where the node's identity comes from.  The first case that applies is used:
+ *   - The data directory exists.  The identity is read from it, regardless of --peers.
+ *   - The node has --join or --discover.  Sets process->must_join or process->must_discover.
+ *   - Otherwise the node must bootstrap a new cluster.  Only this case sets *known to false.
  *
  * On failure, returns false with a message in `why`, and may set *cause. */
 static bool find_identity(struct process *process, bool *known, enum err *cause, char *why)

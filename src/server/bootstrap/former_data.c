@@ -47,8 +47,8 @@ enum evidence {
     /* The node's own directory contains a state or a log under an unexpected name, such as
      * state.old. */
     EVIDENCE_LEFTOVER,
-    /* The directory belongs to a stopped node that had the same name or raft address as this
-     * node. */
+    /* A stopped node's directory was found, and it records the same name or raft address as this
+     * node has. */
     EVIDENCE_FORMER_SELF,
     EVIDENCE_DATA_DIR_IS_NODE,
     EVIDENCE_UNFINISHED_JOIN,
@@ -74,9 +74,9 @@ struct search {
     const struct options *options;
     const struct node_config *config;
     char own_path[DATA_PATH_MAX];
-    /* The node's data directory is missing, but the node may have had data before.  `trace` is the
-     * strongest evidence of that so far.  `path` is the directory in which the evidence was found,
-     * and `node` describes the owner of that directory. */
+    /* `trace` is the strongest evidence found so far that this node has had data before.  `path` is
+     * the directory in which it was found.  If that is some node's data directory, `node` says
+     * which node stored its data there. */
     enum evidence trace;
     char path[PATH_MAX];
     struct stored_node node;

@@ -310,11 +310,13 @@ static bool awaits_same_members(const cJSON *whois, const struct identity *ident
     return tree_is_true(whois, "bootstrapping") && strcmp(members, identity->members) == 0;
 }
 
-/* Asks the peers of a new witness in turn, until one of them reports a cluster id.
+/* Runs on a new witness.  Asks the nodes in --peers in turn, until one of them reports a cluster
+ * id.
  *
- * If that peer is bootstrapping a cluster with the same members as the witness expects, the witness
- * adopts the peer's id.  Otherwise the witness keeps the id that it has computed from its own
- * flags.  If the computed id is wrong, the peers later refuse the witness as a node of another
+ * The witness has computed a cluster id from its own flags, but peers that were restored from a
+ * backup have a different id.  So the witness adopts the reported id, provided that the peer is
+ * bootstrapping a cluster with the members that the witness expects.  Otherwise the witness keeps
+ * its computed id.  If that id is wrong, the peers later refuse the witness as a node of another
  * cluster. */
 void server_ask_cluster_id(struct process *process)
 {

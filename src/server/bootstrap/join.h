@@ -14,10 +14,12 @@ struct process;
 bool server_join(struct process *process, char *why);
 
 /* Gets the cluster id for a witness (a voter without data) that is an initial member of a new
- * cluster.  The other members may have been restored from a backup.  Their cluster id then depends
- * on that backup, which the witness does not have.  So this function waits until a node in --peers
- * answers.  It adopts that node's cluster id if the node is founding a cluster with the same
- * members. */
+ * cluster.  The witness cannot always compute the id itself: if the other members were restored
+ * from a backup, the id depends on that backup.
+ *
+ * Waits until a node in --peers reports a cluster id.  If that node is founding a cluster with the
+ * same members, the witness adopts the id.  Otherwise the witness keeps the id that it has computed
+ * from its own flags. */
 void server_ask_cluster_id(struct process *process);
 
 /* Returns true if the node with this identity has joined an existing cluster, and false if it

@@ -53,8 +53,9 @@ enum {
      * second. */
     SILENT_MS = 3000,
     LOG_AGAIN_ROUNDS = 10,
-    /* The most GET /raft/whois requests in flight.  There is room for one to each member, and one
-     * to each address from --join, --peers and DNS. */
+    /* The most GET /raft/whois requests in flight.  There is room for one request to each known
+     * address.  The member list, --join and --peers give up to MEMBERS_MAX addresses each, and DNS
+     * gives up to CONTACTS_MAX. */
     REQUESTS_MAX = 3 * MEMBERS_MAX + CONTACTS_MAX,
 };
 
@@ -80,10 +81,10 @@ struct locator {
         /* Peer TLS may be configured with several pre-shared keys ("cluster keys").  This is the
          * index of the key to try, modulo the number of keys. */
         unsigned key;
-        /* A node at `contact` that wants to join may be unable to connect to any member.  This node
-         * then fetches the join request from `contact`, and posts the cluster's answer back
-         * (question.h).  `ticket` is a random number that comes with the join request.  The answer
-         * must repeat it, so that nobody else can forge an answer. */
+        /* The random number that came with a join request fetched from `contact`.  This node sends
+         * the number back with the cluster's answer, to prove that the answer is not forged.  Join
+         * requests are fetched when the joining node cannot connect to any member itself
+         * (question.h). */
         uint64_t ticket;
     } requests[REQUESTS_MAX];
 };
@@ -114,8 +115,10 @@ static bool is_accounted_for(const struct node *node, const char *contact)
 }
 
 /* Handles a /raft/whois response that says member `id` is now at `raft_addr`.  Switches to the new
- * address if the member is silent at its old one.  The TLS certificate on `connection` must name
- * both the old and the new host, or else any node could pose as a member that has moved. */
+ * address if the member is silent at its old one.
+ *
+ * The TLS certificate on `connection` must name the old host as well as the new one.  If the new
+ * host were enough, any node could use its own certificate to pose as a member that has moved. */
 static void note_address(struct locator *locator, struct bufferevent *connection, raft_id id,
                          const char *raft_addr)
 {
@@ -157,9 +160,9 @@ static void on_answer_sent(void *arg, const struct http_client_response *respons
     request->client = NULL;
 }
 
-/* A firewall may keep a new node from connecting to the members.  This member then connects to the
- * new node instead, fetches its request, and submits that request to our own raft port
- * (question.h).  This callback gets our port's response, and posts it to the new node. */
+/* The last step in relaying a request for a new node that cannot connect to any member
+ * (question.h).  This node has fetched the request from the new node, and has sent it to its own
+ * raft port to be handled.  Now the response has arrived, so post it to the new node. */
 static void on_answered(void *arg, const struct http_client_response *response)
 {
     struct locate_request *request = arg;
@@ -198,13 +201,13 @@ static void send_question(struct locate_request *slot, const char *address, stru
     slot->client = http_client_start(process->loop.base, &request, done, slot);
 }
 
-/* Relays the request of a new node that cannot connect to any member, for example because of a
- * firewall.  This node has connected to the new node instead, and has fetched the request over
- * `connection` (question.h).  The handler for such requests is on this node's own raft port, so
- * send the request there.
+/* Relays a request from a new node that cannot connect to any member, for example because of a
+ * firewall.  We have connected to the new node instead, and have fetched its request over
+ * `connection` (question.h).  Now we send the request to our own raft port, where it is handled as
+ * usual.
  *
- * That handler will not see the new node's certificate.  So first check here that the certificate
- * matches the new node's raft address. */
+ * The handler there will see our certificate, not the new node's.  So this function must check that
+ * the new node's certificate matches the new node's raft address. */
 static void relay_question(struct locate_request *request, struct bufferevent *connection,
                            const char *join)
 {
@@ -255,9 +258,10 @@ static void on_reply(void *arg, const struct http_client_response *response)
     if (join != NULL && answer_id(json, "ticket", &request->ticket)) {
         relay_question(request, response->connection, join);
     } else if (notify_if_rival(request, response->connection, json)) {
-        /* Another cluster has taken over the address of one of our voters.  Do not learn any
-         * members or addresses from its answer.  Comparing the cluster ids would not be enough,
-         * because that cluster may have the same id as ours. */
+        /* Another cluster has taken over the address of one of our voters, so ignore the members
+         * and addresses in its answer.  The test of the cluster id below would not catch this case:
+         * nodes that lose their disks and restart with their old flags form a new cluster with the
+         * old id. */
     } else if (!locator->bootstrapping && answer_id(json, "cluster_id", &cluster) &&
                answer_id(json, "id", &id) &&
                cluster == node_identity(locator->process->node)->cluster && raft_addr != NULL) {

@@ -42,8 +42,9 @@ struct question {
      * connection attempt has failed. */
     struct http_server *server;
     struct http_client *client; /* The outgoing request in progress, or NULL. */
-    /* A random number that a member receives when it fetches this node's request, and must send
-     * back with the answer.  It keeps others from forging an answer. */
+    /* A random number that guards against forged answers.  This node hands it out with the request
+     * when a member connects to `server`.  An answer is accepted only if it carries the same
+     * number. */
     uint64_t ticket;
     /* The member's answer.  Its `body` is NULL until an answer has arrived. */
     struct http_client_response response;
@@ -66,9 +67,9 @@ void question_fini(struct question *question);
  * try. */
 void question_ask(struct question *question, unsigned key, const char *address,
                   struct http_client_response *out);
-/* Waits `ms` milliseconds between two calls of question_ask.  If this node could not connect to a
- * member, a member may connect to this node instead, fetch the question and deliver the answer.
- * The wait then ends early. */
+/* Waits `ms` milliseconds between two calls of question_ask.  The wait ends early if the answer
+ * arrives meanwhile.  That can happen after question_ask has failed to connect: this node then
+ * listens on its raft port, where a member can fetch the question and deliver the answer. */
 void question_pause(struct question *question, uint32_t ms);
 
 /* Builds an HTTP request for the raft port at `address`.  If `join` is empty, the request is GET

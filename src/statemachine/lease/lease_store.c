@@ -9,12 +9,13 @@
  * A key's row in TABLE_KEYS also names its lease.  The leases that clients have granted are kept in
  * memory as well.  Their keys are not, so a lease may have any number of keys.
  *
- * A put with a time to live creates an *own lease* for that key alone.  own_leases.c stores those
- * only on disk.  They have rows in TABLE_LEASE_KEYS like the others.
+ * A put with a time to live creates an *own lease* for that key alone.  own_leases.c stores own
+ * leases only on disk.  They have rows in TABLE_LEASE_KEYS like other leases.
  *
- * An import or a restore may meet a key whose lease is unknown.  The key then gets a *placeholder*:
- * a lease in memory that is marked `single`.  A placeholder without keys is *unused*, and is
- * removed after the log entry. */
+ * An import or a restore may meet a key that is bound to a lease that does not exist here.  It then
+ * creates a *placeholder*: a lease with that id and with the flag `single`, kept in memory like a
+ * granted lease.  A placeholder that has lost its last key is called *unused*.  Unused placeholders
+ * are removed each time a log entry has been applied. */
 #include "lease_store.h"
 
 #include "../auth/auth_store.h"
@@ -60,9 +61,9 @@ RB_HEAD(unused_leases, stored_lease);
 struct leases {
     struct leases_by_id all;
     struct leases_by_due due;
-    /* All leases, sorted by `lease.renewal` (statemachine_leases.h).  The leases with LEASE_TIMED
-     * come first.  The others are ordered by the last Raft term in
-     * which they may have had a keepalive. */
+    /* All leases, sorted by `lease.renewal` (statemachine_leases.h), which is the last Raft term
+     * whose leader may have answered a keepalive for the lease.  Leases with the special value
+     * LEASE_TIMED come first, and are sorted by their time to live. */
     struct leases_by_renewal by_renewal;
     struct unused_leases unused;
     uint64_t clock_ms, election_ms;
@@ -74,7 +75,8 @@ struct leases {
     uint64_t converted_id; /* The last lease that leases_convert_placeholders has examined. */
 };
 
-/* These limits keep the time for one log entry short.  All nodes must use the same numbers. */
+/* These limits keep the time for applying one log entry short.  They affect what an entry does, so
+ * all nodes must use the same numbers, or their states would diverge. */
 enum {
     TIMED_PER_ENTRY = 4096, /* The most leases that one entry makes LEASE_TIMED. */
     /* The most unused own leases that an entry without operations removes. */
@@ -97,9 +99,9 @@ static int compare_due(const struct stored_lease *a, const struct stored_lease *
     return order != 0 ? order : compare_ids(a, b);
 }
 
-/* Orders leases by the field `renewal`.  Leases whose `renewal` is LEASE_TIMED are ordered among
- * themselves by their time to live, shortest first.  So
- * statemachine_silent_ttl_ms finds the minimum with one search. */
+/* Orders leases by the field `renewal`.  Among the leases whose `renewal` is LEASE_TIMED (no
+ * keepalive since a known time), the shortest time to live comes first.  statemachine_silent_ttl_ms
+ * needs that shortest time, and so finds it with one search. */
 static int compare_renewals(const struct stored_lease *a, const struct stored_lease *b)
 {
     uint64_t one = a->lease.renewal, other = b->lease.renewal;
@@ -215,7 +217,8 @@ static void forget(struct leases *leases, struct stored_lease *stored)
 
 /* ---- changing a lease both in memory and in its table */
 
-/* Returns the time of the current entry, on the clock by which granted leases count down. */
+/* Returns the time of the current entry, on a clock that stands still during elections.  Granted
+ * leases count down on this clock, because no client can renew a lease during an election. */
 static uint64_t granted_clock_ms(const struct statemachine *sm)
 {
     return sm->entry_clock_ms - sm->entry_election_ms;
@@ -246,8 +249,8 @@ void leases_drop(struct statemachine *sm, uint64_t id)
     forget(sm->leases, stored);
 }
 
-/* Creates the lease with the id info->id, or overwrites it if it exists.  Keys that are bound to an
- * overwritten lease stay bound to it.  All its other fields are replaced. */
+/* Creates the lease with the id info->id.  If that lease exists, overwrites all of its fields, but
+ * keeps its keys bound to it. */
 static void replace(struct statemachine *sm, const struct lease_info *info, uint64_t renewal)
 {
     struct stored_lease *old = find(sm, info->id);
@@ -260,9 +263,10 @@ static void replace(struct statemachine *sm, const struct lease_info *info, uint
     keep(sm->leases, &lease);
 }
 
-/* Creates or overwrites the lease `id` with a placeholder.  A key needs one if its lease's real
- * time to live is unknown, because the key is being imported or restored from the history.  The
- * placeholder is marked `single`, which means that it is removed together with its last key. */
+/* Creates or overwrites the lease `id` as a placeholder, whose time to live is only a guess.  An
+ * imported key, or a key restored from the history, may name a lease whose real time to live is
+ * unknown.  The placeholder gives that key a lease to belong to.  It is marked `single`, so it is
+ * removed together with its last key. */
 static void set_placeholder(struct statemachine *sm, uint64_t id, raft_term term)
 {
     uint64_t ttl_ms = sm->unknown_ttl_ms != 0 ? sm->unknown_ttl_ms : LEASE_TTL_UNKNOWN_MS;
@@ -279,9 +283,13 @@ static void save_binding(struct statemachine *sm, uint64_t id, struct slice key,
                    change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
 }
 
-/* Like save_binding, for an own lease.  The bindings of own leases are in the same order as the
- * leases, so neighbouring leases also have neighbouring bindings.  Call it before the lease's rows
- * are changed. */
+/* Like save_binding, for an own lease (the lease that a put with a time to live creates for its
+ * key).
+ *
+ * Bindings are sorted by lease id.  So if `id` is close to the id of the lease that was written
+ * last, the two bindings probably share a page.  The function tells the write buffer so, for its
+ * estimate of the cost of a flush.  Call it before changing the lease's own rows, because that
+ * change makes `id` itself the lease that was written last. */
 static void save_own_binding(struct statemachine *sm, uint64_t id, struct slice key, int change)
 {
     struct write_buffer *open = &sm->mvcc.tables.open;
@@ -321,8 +329,9 @@ enum err leases_store_error(const struct statemachine *sm)
     return sm->leases->store_error;
 }
 
-/* Reads the own lease `id`, and returns true if it exists.  A key can name a lease that exists
- * neither in memory nor on disk only if the stored state was tampered with. */
+/* Reads an "own lease" from disk: a lease that a put with a time to live has created for its key
+ * alone.  Returns false if there is no such lease with this `id`, or if the read fails.
+ * leases_store_error reports a failure of the store later. */
 static bool find_own(struct statemachine *sm, uint64_t id, struct own_lease *out)
 {
     enum err err = own_leases_get(&sm->leases->own, id, out);
@@ -340,17 +349,17 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     unsigned char lower[LEASE_ID_SIZE + KEY_SIZE_MAX + 1], upper[LEASE_ID_SIZE];
     struct walk_range range = { .lower = row_key(id, *key, lower), .keys_only = true };
     struct walk walk;
-    /* `*key` may be a key of the maximum size plus one byte, which the caller has appended to get
-     * past that key.  That is too long for `range.lower`.  Passing the key without the extra byte
-     * as `range.after` selects the same rows. */
+    /* To seek past a key, the caller appends one byte to it.  `*key` can thus have KEY_SIZE_MAX + 1
+     * bytes, which is too long for `range.lower`.  In that case drop the extra byte, and use
+     * `range.after` to start after the remaining key.  That selects the same rows. */
     if (key->size > KEY_SIZE_MAX) {
         range.after = slice_of(lower, LEASE_ID_SIZE + KEY_SIZE_MAX);
         range.lower = slice_of(lower, LEASE_ID_SIZE);
     }
     range.upper = slice_prefix_end(slice_of(lower, LEASE_ID_SIZE), upper);
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
-    /* A check of permissions cannot pause, so the scan gets an unlimited time budget.  What it uses
-     * is subtracted from `*work` afterwards. */
+    /* This function cannot stop half-way and continue later, so the scan gets an unlimited time
+     * budget.  The time that the scan has used is subtracted from `*work` afterwards. */
     uint64_t unlimited = UINT64_MAX;
     if (err == OK)
         err = mvcc_pass_tombstones(&sm->mvcc, &walk, &unlimited);
@@ -408,9 +417,9 @@ enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_
         return stored->lease.info.single
                    ? ERR_NO_LEASE
                    : leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read_left);
-    /* A put with a time to live creates a lease for its key, and carries a random id for that
-     * lease.  If the lease exists already, the same command is in the log twice, so refuse the
-     * repeat. */
+    /* A put with a time to live creates a lease for its key.  The command carries the new lease's
+     * id, which is random and so should be unused.  If the id is in use, the same command must be
+     * in the log twice.  Refuse the repeat. */
     if (stored != NULL || find_own(sm, op->lease, &own))
         return ERR_BAD_REQUEST;
     own_leases_create(&sm->leases->own, op->lease, op->ttl_ms, sm->entry_clock_ms);
@@ -438,9 +447,10 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
     }
 }
 
-/* Called when a change of `key` is rolled back.  `had` is the key's lease before the rollback, and
- * `has` is its lease afterwards.  If `had` is an own lease, the change has created it, so the lease
- * is removed too.  So is a placeholder that has no key left. */
+/* Moves `key` from the lease `had` back to the lease `has`, when a change of the key is rolled
+ * back.  0 means no lease.  In two cases, the lease `had` is also removed:
+ *   - It is an own lease, which the undone change created to give this key a time to live.
+ *   - It is a placeholder (a stand-in for an unknown lease), and this was its last key. */
 void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
@@ -460,10 +470,12 @@ void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
         leases_drop(sm, had);
 }
 
-/* Moves a key back to its previous lease, when a restore rolls back a committed change.  If that
- * lease has ended meanwhile, its time to live is no longer known, so the function creates a
- * placeholder lease with the same id.  A placeholder accepts no new keys, and is removed with its
- * last key. */
+/* Called when a restore rolls back a committed change.  Moves `key` from the lease `had` back to
+ * `has`, the lease that the key belonged to before that change.
+ *
+ * The lease `has` may have ended since, and its time to live is then no longer known.  In that
+ * case, the function creates a placeholder lease with the same id.  A placeholder accepts no new
+ * keys, and is removed with its last key. */
 void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t has)
 {
     struct statemachine *sm = arg;
@@ -472,8 +484,8 @@ void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t h
     leases_undo_move(sm, key, had, has);
 }
 
-/* A key whose deadline has passed stays until a COMMAND_EXPIRE deletes it.  Such a key has 1 ms
- * left, because 0 stands for a key that does not expire. */
+/* Returns the time until `lease` expires, but at least 1 ms.  A key stays past its deadline until a
+ * COMMAND_EXPIRE deletes it, and reporting 0 for that key would mean "never expires". */
 static uint64_t time_left_ms(const struct own_leases *all, const struct own_lease *lease,
                              uint64_t now_ms)
 {
@@ -496,8 +508,8 @@ enum err leases_report_time_left(struct statemachine *sm, uint64_t id, uint64_t 
     return OK;
 }
 
-/* The steps of the transaction have just read all leases that this function reads, so it does not
- * wait for the disk. */
+/* This function does not wait for the disk.  It reads only leases that the transaction's operations
+ * have just read. */
 enum err leases_touch(struct statemachine *sm, const struct command *command,
                       struct command_result *result)
 {
@@ -613,7 +625,12 @@ enum err leases_check_end(struct statemachine *sm, const struct command *command
         return ERR_NO_LEASE;
     if (command->if_unused && lease.n_keys > 0)
         return ERR_CONDITION_FAILED;
-    /* An expiry names the grant of a lease in memory, so it never applies to an own lease. */
+    /* The leader's command to expire a lease carries `granted`, the log index at which the lease
+     * was granted.  The command must not end a different lease that has the same id by now, so the
+     * indexes must match.  If `granted` is 0, there is no such check.
+     *
+     * find() sees only the leases that clients have granted.  The lease of a key that was put with
+     * a time to live never matches, because COMMAND_EXPIRE expires those keys. */
     bool is_same_grant =
         find(sm, lease.info.id) != NULL && command->lease.granted == lease_grant_index(&lease);
     return command->lease.granted == 0 || is_same_grant ? OK : ERR_NO_LEASE;
@@ -640,9 +657,11 @@ static enum err expire_key(struct statemachine *sm, const struct own_lease *leas
     return OK;
 }
 
-/* The command names no keys, and compares their deadlines with its own lease clock.  So it cannot
- * end a key early, even if the key was touched after the leader had decided to propose the command.
- */
+/* Applies a COMMAND_EXPIRE, which deletes keys whose time to live has run out.
+ *
+ * A client may extend a key's life after the leader has decided to propose this command.  That key
+ * must survive.  So the command carries no list of keys.  The expired keys are looked up now, by
+ * comparing their deadlines with the lease clock of the command's log entry. */
 enum err leases_expire_keys(struct statemachine *sm, uint64_t *work, struct command_result *result)
 {
     struct own_leases *all = &sm->leases->own;
@@ -750,18 +769,17 @@ void leases_forget_silence(struct statemachine *sm)
     own_leases_restart_all(&sm->leases->own, sm->entry_clock_ms);
 }
 
-/* Searches the leases in ascending order of `lease.renewal`, and returns the first whose value is
- * at least `renewal`.  Returns NULL if there is none. */
+/* Returns the lease with the smallest `lease.renewal` that is at least `renewal`, or NULL if there
+ * is none. */
 static struct stored_lease *first_renewed(const struct statemachine *sm, uint64_t renewal)
 {
     struct stored_lease probe = { .lease.renewal = renewal };
     return RB_NFIND(leases_by_renewal, &sm->leases->by_renewal, &probe);
 }
 
-/* Returns a lease whose last keepalive was in a term before `term`, or NULL if there is none.  For
- * this purpose `lease.renewal` holds the term of the last leader that may have answered a
- * keepalive.  The search skips leases whose `renewal` is LEASE_TIMED (0), because the cluster is
- * already measuring how long they have gone without a keepalive. */
+/* Returns a lease whose `renewal` is a term before `term`, or NULL if there is none.  `renewal` is
+ * the term of the last leader that may have answered a keepalive for the lease.  It can also be
+ * LEASE_TIMED (0), which is not a term, so the search starts above that value. */
 static struct stored_lease *first_untimed(const struct statemachine *sm, raft_term term)
 {
     struct stored_lease *stored = first_renewed(sm, LEASE_TIMED + 1);
@@ -777,9 +795,12 @@ static struct slice clock_row(const struct leases *leases, unsigned char out[CLO
                                  : NO_ROW;
 }
 
-/* The clock is stored only when an entry is finished.  After a crash in the middle of an entry, the
- * entry is applied again, and its time must not be added twice.  The clock stands still while no
- * lease exists, which spares clusters without leases a changed row in every flush. */
+/* Advances the stored lease clock to the time of the current log entry.  Call this only when the
+ * entry is fully applied.  A crash in the middle of an entry makes the node apply it again, so a
+ * clock that was stored earlier would advance twice for that entry.
+ *
+ * The clock stands still while no lease exists.  Otherwise a cluster without leases would rewrite
+ * the clock's row in every flush. */
 static void advance_clock(struct statemachine *sm)
 {
     unsigned char key[LEASE_ID_SIZE], old[CLOCK_ROW_MAX], row[CLOCK_ROW_MAX];
@@ -794,9 +815,13 @@ static void advance_clock(struct statemachine *sm)
                    clock_row(leases, row));
 }
 
-/* Records that the leases which were last renewed in an earlier term have had no keepalive since
- * this entry.  Every keepalive that an earlier leader has answered was sent before this entry's
- * leader was elected, and this leader logs a COMMAND_RENEW_LEASE before it answers one. */
+/* Starts the countdown for the leases that were last renewed under an earlier leader.  Keepalives
+ * are not logged, so the time of such a lease's last keepalive is unknown.  The function records
+ * the time of the current log entry as the start of the lease's silence.
+ *
+ * The lease cannot have had a later keepalive.  Those that earlier leaders answered were sent
+ * before the current leader was elected.  And the current leader has answered none, because it
+ * would first have logged a COMMAND_RENEW_LEASE for the lease. */
 static void time_inherited_leases(struct statemachine *sm, uint64_t *work)
 {
     for (int n = 0; n < TIMED_PER_ENTRY; n++) {
@@ -810,9 +835,9 @@ static void time_inherited_leases(struct statemachine *sm, uint64_t *work)
 
 void leases_applied(struct statemachine *sm, uint64_t *work)
 {
-    /* Remove the placeholders whose keys are gone.  To bound the time for one log entry, remove at
-     * most `max`, the highest number of operations in a batch.  The rest are removed after the
-     * following entries. */
+    /* An import or a restore creates a placeholder lease for a key whose real lease is unknown.
+     * `unused` holds the placeholders that have no keys left.  Remove at most `max` of them now, so
+     * that one log entry does not take too long.  Later entries remove the rest. */
     uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1;
     for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++) {
         leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
@@ -858,9 +883,9 @@ enum err leases_find_next_key_expiry(struct statemachine *sm, uint64_t *work)
 
 /* ---- queries for the node */
 
-/* A lease that is ending stays stored until all its keys are deleted, but reads may already show
- * the keys as gone.  From that moment, report the lease as absent.  Otherwise a keepalive could
- * succeed for a lease whose keys are gone. */
+/* When a lease ends, reads may treat all its keys as gone while they are still being deleted.  The
+ * lease is then still stored, and its id is in `mvcc.ending_lease`.  Return NULL for that lease, or
+ * a keepalive could succeed although the keys are gone. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
 {
     struct stored_lease *stored = find(sm, id);
@@ -954,7 +979,9 @@ static enum err load_clock(struct statemachine *sm)
     return OK;
 }
 
-/* Begins at the id 1, and so skips the rows of the own leases, of which there may be millions. */
+/* Loads the leases that clients have granted.  The table also holds the leases that belong to a
+ * single key (own_leases.c), which stay on disk and may number millions.  All their rows are stored
+ * under the id 0, so the walk skips them by starting at the id 1. */
 static enum err load_granted(struct statemachine *sm)
 {
     unsigned char lower[LEASE_ID_SIZE];

@@ -19,36 +19,41 @@ struct statemachine;
 
 MUST_CHECK enum err leases_load(struct statemachine *sm);
 void leases_fini(struct statemachine *sm);
-/* Checks that the rows of the own leases agree with each other.  Returns ERR_CORRUPT if not. */
+/* Verifies the "own leases", which are created for single keys that have a time to live.  Returns
+ * ERR_CORRUPT if the stored leases, their deadlines and their totals do not agree. */
 MUST_CHECK enum err leases_verify(struct statemachine *sm);
 /* Like statemachine_read_lease and statemachine_read_next_lease, but the store's read transaction
  * stays open. */
 MUST_CHECK enum err leases_read(struct statemachine *sm, uint64_t id, struct lease *out);
 MUST_CHECK enum err leases_read_next(struct statemachine *sm, uint64_t id, struct lease *out);
 MUST_CHECK enum err leases_find_next_key_expiry(struct statemachine *sm, uint64_t *work);
-/* The functions that move keys between leases return no error, although they read from the store.
- * This function returns the first error of those reads, or OK. */
+/* Some functions, such as leases_move, read from the store but have no way to return an error.
+ * They record it instead.  Returns the first error that was recorded (ERR_CORRUPT or ERR_IO), or
+ * OK.  The error is never cleared. */
 MUST_CHECK enum err leases_store_error(const struct statemachine *sm);
 
 void leases_grant(struct statemachine *sm, const struct command *command,
                   struct command_result *result);
-/* Applies a COMMAND_RENEW_LEASE, which records that the current leader may answer keepalives for
- * this lease.  An own lease is restarted instead.  Returns ERR_NO_LEASE if the lease does not
- * exist. */
+/* Applies a COMMAND_RENEW_LEASE.  Returns ERR_NO_LEASE if the lease does not exist.
+ *
+ * For a lease that a client was granted, keepalives are not logged.  So this function only records
+ * that the leader of the current term may be answering them.  For a lease that a put has created
+ * for a single key, it restarts the time to live. */
 enum err leases_renew(struct statemachine *sm, uint64_t id);
 /* Applies a COMMAND_EXPIRE, in one call.  The caller must then call mvcc_commit. */
 MUST_CHECK enum err leases_expire_keys(struct statemachine *sm, uint64_t *work,
                                        struct command_result *result);
-/* Discards the time that each lease has gone without a keepalive or a touch, so each gets its full
- * time to live again. */
+/* Gives every lease its full time to live again, as if it had just been renewed. */
 void leases_forget_silence(struct statemachine *sm);
-/* Restarts the time to live of each key that a KV_TOUCH in `command` names, and corrects the time
- * left in the results.  This cannot be rolled back, so call it only after the whole transaction has
- * succeeded. */
+/* Restarts the time to live of each key that a KV_TOUCH in `command` names.  Then updates `left_ms`
+ * in every result for those keys, because the results were computed before the restart.  A restart
+ * cannot be rolled back, so call this function only after the whole transaction has succeeded. */
 MUST_CHECK enum err leases_touch(struct statemachine *sm, const struct command *command,
                                  struct command_result *result);
-/* If `id` is an own lease, sets result->own_lease to `id`, and result->left_ms to the time that the
- * lease has left when the lease clock is at `now_ms`.  Otherwise changes nothing. */
+/* Reports how long a key has left to live.  `id` is the key's lease.  If that lease was created for
+ * this key alone (an own lease), sets result->own_lease to `id`, and result->left_ms to the time
+ * left at `now_ms`.  For any other lease, changes nothing.  `now_ms` is a value of
+ * statemachine_lease_clock. */
 MUST_CHECK enum err leases_report_time_left(struct statemachine *sm, uint64_t id, uint64_t now_ms,
                                             struct kv_result *result, uint64_t *work);
 /* Checks whether a COMMAND_END_LEASE may proceed.  Returns ERR_NO_LEASE if the lease does not
@@ -64,15 +69,15 @@ void leases_drop(struct statemachine *sm, uint64_t id);
 /* Removes the own lease that leases_prepare has created for a put that then failed. */
 void leases_discard(struct statemachine *sm, uint64_t id);
 
-/* Prepares the lease `op->lease` before a put binds a key to it.  `as` is the id of the requester's
- * token, or 0 to skip the permission check.
+/* Prepares the lease `op->lease` before a put binds a key to it.  `current` is the key's present
+ * lease.  `as` is the id of the requester's token, or 0 to skip the permission check.
  *
- * If `op` has a time to live, the function creates an own lease for this key.  It returns
+ * If `op` has a time to live, the function creates the lease, for this key alone.  It returns
  * ERR_BAD_REQUEST if the lease id is in use.
  *
- * If `op` has no time to live, the lease must be a granted one, or the own lease that the key
- * already has (`current`).  Otherwise the function returns ERR_NO_LEASE.  The requester must also
- * be allowed to write all keys of the lease (leases_authorize). */
+ * If `op` has no time to live, the lease must exist.  A lease that was created for one key alone is
+ * accepted only if it is `current`.  Otherwise the function returns ERR_NO_LEASE.  If the lease can
+ * be shared, the requester must be allowed to write all of its keys (leases_authorize). */
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t current,
                         uint64_t as, uint64_t *work, int64_t *read_left);
 /* Checks that the token with the id `token` has `access` to every key of lease `id`, and returns
@@ -99,24 +104,29 @@ void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t fr
  * replaces the placeholder.  Does not check LEASES_MAX. */
 void leases_set_imported(struct statemachine *sm, const struct lease_info *info);
 /* Turns every lease into a placeholder, which is a lease that is removed with its last key.  An
- * import calls this before it copies etcd's current leases. */
+ * import calls this first, and then leases_set_imported for each lease that etcd still has.  So
+ * only the leases that have ended in etcd remain placeholders. */
 void leases_reset_imported(struct statemachine *sm);
 /* Lists a page of at most `bytes_max` bytes of the keys that are bound to lease `id`.  Starts after
  * result->last if that is set, and otherwise after the key `after`.  Call it again until
  * result->complete is set. */
 MUST_CHECK enum err leases_list_keys(struct statemachine *sm, uint64_t id, struct slice after,
                                      size_t bytes_max, struct list_result *result, uint64_t *work);
-/* Removes own leases whose key is gone.  Call it after each command, and pass the number of the
- * command's operations.  The function removes at most that many leases plus a fixed number, so that
- * it takes little time, but keeps up with the commands. */
+/* A put with a time to live creates a lease for its key alone, an *own lease*.  This function
+ * removes own leases whose key is gone.  Call it after each command, with the command's number of
+ * operations in `n_ops`.  One call removes at most `n_ops` leases plus a fixed number.  That keeps
+ * each call short, and is enough to keep up with the commands. */
 MUST_CHECK enum err leases_remove_unused(struct statemachine *sm, uint32_t n_ops, uint64_t *work);
 /* Must be called after each applied entry.  Advances the lease clock. */
 void leases_applied(struct statemachine *sm, uint64_t *work);
 /* Returns true if an own lease has lost its key, and is not removed yet. */
 bool leases_have_unused(const struct statemachine *sm);
-/* Turns each placeholder that has exactly one key into an own lease, so that it takes no memory and
- * can be touched.  A restore calls this until it sets *done.  Early backups have such a placeholder
- * for each key with a time to live. */
+/* A restore calls this until it sets *done.  Restored keys may be bound to placeholders, which
+ * stand in for unknown leases and are kept in memory.  In backups of an early format, every key
+ * with a time to live has a placeholder.
+ *
+ * This function turns each placeholder with exactly one key into an own lease, the kind that a put
+ * with a time to live creates.  An own lease takes no memory, and KV_TOUCH can restart it. */
 MUST_CHECK enum err leases_convert_placeholders(struct statemachine *sm, uint64_t *work,
                                                 bool *done);
 

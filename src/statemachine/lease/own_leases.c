@@ -8,11 +8,13 @@
  *   0 't'                   the totals (struct own_totals)
  *
  * A transaction that deletes a key may still fail, and the rollback must then give the key its old
- * deadline back.  So a lease that loses its key is only marked as *unused*, and is removed after
- * the log entry.  One entry can delete millions of keys, so the unused leases are not listed in
- * memory.  They form a stack that is linked through their own rows.  That needs no disk space, so
- * deletes work on a full disk.  A rollback undoes the newest change first, so it always needs the
- * lease at the top of the stack. */
+ * deadline back.  So a lease that loses its key is only marked as *unused*.  It is removed later,
+ * when a rollback is no longer possible.
+ *
+ * One log entry can delete millions of keys, too many to list their leases in memory.  Instead, the
+ * unused leases form a stack: the row of each one has the id of the next.  Every lease's row
+ * already has room for that id, so deletes work even on a full disk.  A rollback undoes the newest
+ * change first, so it always needs the lease at the top of the stack. */
 #include "own_leases.h"
 
 #include "../mvcc/rows.h"
@@ -34,8 +36,9 @@ enum {
     SECTION_TOTALS = 't',
     SECTION_SIZE = LEASE_ID_SIZE + 1,
     TOTALS_SIZE = 24,
-    /* An LMDB page holds dozens of leases.  So the rows of two leases probably share a page if the
-     * sequence numbers in their ids (own_lease_id) differ by at most this much. */
+    /* Two leases count as neighbours if the sequence numbers in their ids (own_lease_id) differ by
+     * at most this much.  Neighbours are probably stored in the same LMDB page, because the rows
+     * are sorted by id and a page holds dozens of them. */
     NEIGHBOUR_DISTANCE = 2,
 };
 
@@ -170,9 +173,11 @@ uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_leas
     return max_u64(lease->started_ms, all->totals.restored_ms);
 }
 
-/* A walk over the rows of one section, which skips deleted rows.  The number of deleted rows
- * differs between nodes, so the walk never pauses among them.  It only subtracts their cost from
- * `*work`. */
+/* A walk over one section of TABLE_LEASES, such as the deadlines (SECTION_DEADLINES).
+ *
+ * The walk skips deleted rows, and subtracts their cost from `*work`.  But it keeps going even if
+ * `*work` runs out.  Nodes have different numbers of deleted rows, so stopping there would give
+ * different results on different nodes. */
 struct section_walk {
     struct walk walk;
     unsigned char lower[SECTION_SIZE], upper[SECTION_SIZE];
@@ -285,14 +290,17 @@ void own_leases_restart(struct own_leases *all, const struct own_lease *lease, u
     restarted.ttl_ms = ttl_ms;
     restarted.started_ms = start_ms;
     save(all, lease, &restarted);
-    /* The new row of the deadline may split a page, so it counts toward the limit on disk space.
-     * But a restart is never refused, because it also deletes a row of the same size, and a client
-     * must be able to keep its key while the disk is full. */
+    /* Moving the deadline deletes one row and inserts another of the same size.  The insert may
+     * split a page, so count it toward the limit on disk space.  But do not check the limit here:
+     * the data does not grow, and a client must be able to keep its key alive while the disk is
+     * full. */
     all->mvcc->charged += deadline_charge();
 }
 
-/* No row is rewritten now, because there may be millions.  own_leases_start_ms takes `restored_ms`
- * into account, and a lease gets its new row when its old deadline comes. */
+/* There may be millions of leases, too many to rewrite here.  So this function only records the
+ * time in `restored_ms`, and own_leases_start_ms treats every older lease as started at that time.
+ * When a lease's stored deadline arrives, the expiry code sees that the lease has time left, and
+ * stores the new deadline. */
 void own_leases_restart_all(struct own_leases *all, uint64_t now_ms)
 {
     struct own_totals totals = all->totals;
@@ -375,8 +383,9 @@ enum err own_leases_load(struct own_leases *all, struct mvcc *mvcc)
 
 struct census {
     uint64_t n_used, n_unused;
-    /* The sum of the checksums of the deadlines' rows that should exist, minus that sum for the
-     * rows that do exist. */
+    /* Checks that each lease has exactly one row in the index of deadlines.  Each lease adds the
+     * checksum of the row that it should have there, and each row found there subtracts its own
+     * checksum.  The total must end at 0. */
     uint64_t deadlines;
 };
 

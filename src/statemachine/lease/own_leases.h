@@ -3,8 +3,8 @@
  * A put with a time to live creates an *own lease*: a lease for that key alone.  Own leases take no
  * memory, so only the disk limits their number.  lease_store.c is the only user of this module.
  *
- * A function that returns an error reports a failure of the store, unless its comment names another
- * error.  All times are values of the lease clock (statemachine_lease_clock). */
+ * Any error from these functions means that the store has failed, except for the errors that a
+ * function's comment names.  All times are values of the lease clock (statemachine_lease_clock). */
 #ifndef STATEMACHINE_LEASE_OWN_LEASES_H
 #define STATEMACHINE_LEASE_OWN_LEASES_H
 
@@ -15,8 +15,9 @@
 struct own_lease {
     uint64_t id, ttl_ms;
     uint64_t started_ms; /* When the key was put with this time to live, or last touched. */
-    /* True if the key was deleted or has another lease now.  The lease then waits on a stack for
-     * its removal, and `next_unused` is the id below it on that stack, or 0. */
+    /* True if the lease has lost its key, because the key was deleted or got another lease.  Unused
+     * leases are kept on a linked stack until they are removed.  `next_unused` is the id of the
+     * next lease on that stack, or 0 at the bottom. */
     bool is_unused;
     uint64_t next_unused;
 };
@@ -45,8 +46,9 @@ MUST_CHECK enum err own_leases_get(struct own_leases *all, uint64_t id, struct o
 MUST_CHECK enum err own_leases_next(struct own_leases *all, uint64_t id, struct own_lease *out);
 /* Returns true if there is no own lease, neither a used nor an unused one. */
 bool own_leases_is_empty(const struct own_leases *all);
-/* Returns true if the rows of the lease `id` probably lie in the pages of the lease that was
- * written last.  The write buffer needs this to estimate the cost of a flush. */
+/* Returns true if `id` is close to the id of the lease that was written last.  The rows of the two
+ * leases then probably share LMDB pages, so the write buffer can expect the flush to rewrite fewer
+ * pages. */
 bool own_leases_is_near_last(const struct own_leases *all, uint64_t id);
 /* Returns the time from which the time to live of `lease` counts. */
 uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_lease *lease);
@@ -68,9 +70,12 @@ MUST_CHECK enum err own_leases_undo_release(struct own_leases *all, const struct
 /* Removes at most `max` unused leases.  Call it only when no change can be rolled back any more. */
 MUST_CHECK enum err own_leases_remove_unused(struct own_leases *all, uint32_t max, uint64_t *work);
 
-/* Stores in `ids` the first `max` leases whose stored deadline is at or before `now_ms`, and their
- * number in *n.  The list may include unused leases, and leases that own_leases_restart_all has
- * extended. */
+/* Stores in `ids` up to `max` leases whose deadline on disk is at or before `now_ms`, earliest
+ * first.  Sets *n to their number.
+ *
+ * The caller must check each lease before it expires the key.  The lease may have no key any more
+ * (`is_unused`).  Or own_leases_restart_all may have extended the lease, which does not update the
+ * deadline on disk. */
 MUST_CHECK enum err own_leases_list_due(struct own_leases *all, uint64_t now_ms, uint64_t *ids,
                                         uint32_t max, uint32_t *n, uint64_t *work);
 /* Raises `all->earliest_ms` to the first stored deadline. */

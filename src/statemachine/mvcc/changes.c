@@ -74,9 +74,9 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (row.at.revision != revision)
             examined = 0;
         revision = row.at.revision;
-        /* The loop stops in the middle of a revision only when `examined` reaches
-         * `query->revision_bytes_max`.  An expensive pattern could run for a long time on only a
-         * few bytes, so each step of the match also counts as one byte. */
+        /* Within one revision, the work budget cannot stop this loop; only `examined` can.  If
+         * `examined` counted just bytes, an expensive pattern could run for a long time on a few
+         * small changes.  So each step of the pattern match counts as one more byte. */
         uint64_t steps = 0;
         bool is_wanted = kv_range_contains(query->lower, query->upper, row.key) &&
                          (pattern == NULL || pattern_matches(pattern, row.key, &steps));

@@ -1,8 +1,12 @@
-/* claim_cache.c - keeps a sorted array of blocks for each queue (claim_cache.h).
+/* claim_cache.c - lets a pop jump over the claimed jobs of a queue.  For each queue, it keeps a
+ * sorted array of *blocks*, each of which covers a range of jobs.  A block is *known* if all its
+ * jobs are known to be claimed, and *stale* if they must be examined again.  claim_cache.h has an
+ * example.
  *
- * A known block contains at least one job, because deleting a job makes its block stale.  So a scan
- * meets every known block, and all blocks that it passes without a jump are stale.  The scan
- * replaces those stale blocks by known ones. */
+ * A scan goes from job to job, so it would miss a block that has no jobs.  That cannot happen to a
+ * known block, because deleting a job makes its block stale.  So all blocks between two jumps of a
+ * scan are stale.  The scan has just examined their jobs, and replaces those blocks by known
+ * ones. */
 #include "claim_cache.h"
 
 #include <holdfast/blob.h>
@@ -12,8 +16,10 @@
 
 enum {
     BLOCK_JOBS_MAX = 16,
-    /* If the blocks of one queue need more memory than this, they are dropped, and the queue's pops
-     * examine each job.  With keys of 40 bytes, this is enough for 100,000 claims. */
+    /* The most memory that the cache may use for one job queue.  With keys of 40 bytes, that is
+     * enough to remember 100,000 claimed jobs.  If a queue needs more, the cache forgets the
+     * queue's claimed jobs, so taking a job from that queue has to check the jobs one by one
+     * again. */
     QUEUE_BYTES_MAX = 512 * 1024,
 };
 
@@ -51,8 +57,8 @@ static size_t find_block(const struct cached_queue *queue, struct slice job)
     return low;
 }
 
-/* Removes the blocks from the index `first` up to, but not including, `end`.  The block at `end`
- * then covers their keys. */
+/* Removes the blocks from the index `first` up to, but not including, `end`.  A block records only
+ * the last key of its range, so the following block's range grows to include the removed ranges. */
 static void remove_blocks(struct cached_queue *queue, size_t first, size_t end)
 {
     if (first == end)
@@ -151,9 +157,13 @@ struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice prefi
     return (struct claim_scan){ 0 };
 }
 
-/* Call when the scan has reached the known block at the index `known`.  Replaces the stale blocks
- * before that block, whose jobs the scan has just examined.  Those jobs join the known block if
- * they fit, so that the blocks of finished jobs disappear. */
+/* Call when the scan reaches the block at the index `known`, whose job count is still valid.  The
+ * blocks from `scan->next_block` up to that block are stale: their counts are out of date, and the
+ * scan has just counted their jobs afresh.
+ *
+ * If those jobs fit into the block `known`, this function adds them to it, and removes the stale
+ * blocks.  Without this merging, nearly empty blocks would pile up as jobs are deleted.  If the
+ * jobs do not fit, one block with the new count replaces the stale blocks. */
 static void replace_stale_blocks(struct claim_scan *scan, size_t known)
 {
     struct block *block = &scan->queue->blocks[known];
@@ -188,9 +198,9 @@ void claim_scan_pass(struct claim_cache *cache, struct claim_scan *scan, struct 
                      struct slice to, struct slice job, uint64_t counted)
 {
     scan->counted += counted;
-    /* Record a block once it is full.  If the queue exceeds QUEUE_BYTES_MAX below, scan->jobs is
-     * not reset.  The count then stays above BLOCK_JOBS_MAX, so this scan records no further block.
-     */
+    /* Add a block to the cache after every BLOCK_JOBS_MAX jobs.  The test is != and not < on
+     * purpose.  If the queue's blocks take too much memory, the code below drops them all, and does
+     * not reset `scan->jobs`.  The test then makes the rest of this scan return early. */
     if (++scan->jobs != BLOCK_JOBS_MAX)
         return;
     struct cached_queue *queue = scan->queue != NULL ? scan->queue : add_queue(cache, prefix, to);
@@ -198,7 +208,9 @@ void claim_scan_pass(struct claim_cache *cache, struct claim_scan *scan, struct 
         remove_blocks(queue, 0, queue->n);
         return;
     }
-    /* The stale block that covers `job` stays, and covers only the keys after `job` from now on. */
+    /* Record the jobs just passed as a new block that ends at `job`.  The new block replaces the
+     * outdated (stale) blocks that end before `job`.  A stale block that reaches `job` or beyond is
+     * kept, because the scan has not yet examined its keys after `job`. */
     remove_blocks(queue, scan->next_block, find_block(queue, job));
     insert_block(queue, scan->next_block,
                  (struct block){ blob_copy(job), scan->jobs, scan->counted });

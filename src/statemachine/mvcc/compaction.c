@@ -248,8 +248,9 @@ void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
 {
     ASSERT(added.revision == mvcc->horizon && mvcc->horizon > 0);
-    /* A sweep that is still running has not passed `added`, which is the last change in its range.
-     * A finished sweep must be resumed: lowering `swept` marks the sweep as running again. */
+    /* The sweep must visit `added`.  If the sweep is still running, it will get there by itself,
+     * because `added` is the last change that it covers.  If it has finished, resume it at `added`.
+     * Setting `swept` below `horizon` marks the sweep as running. */
     if (mvcc->swept < mvcc->horizon)
         return;
     mvcc->swept--;
@@ -269,9 +270,10 @@ static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_
     work_spend(work, WORK_LOOKUP + key_extra_work(tombstone.key) +
                          tombstone.key.size / WORK_BUFFER_BYTES);
     err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
-    /* The write buffer estimates how many LMDB pages the next flush rewrites, and adjacent keys
-     * need fewer pages.  A delete with `sub` > 0 was probably part of a range delete, so the keys
-     * next to this one will soon be removed from TABLE_DELETED too. */
+    /* Help the write buffer to estimate how many LMDB pages the next flush will rewrite.  `sub` > 0
+     * means that this delete was not the first change of its revision, so it was probably part of a
+     * range delete.  The neighbouring keys will then leave TABLE_DELETED too, and they share pages
+     * with this key. */
     mvcc->tables.open.writes_adjacent_keys = tombstone.at.sub > 0;
     if (err == OK && slice_equal(row, position))
         buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
@@ -306,10 +308,10 @@ static void queue(struct mvcc *mvcc, struct kv_position at, size_t size, bool is
                                                                 size & INT32_MAX, is_tombstone });
 }
 
-/* Queues for deletion the rows that one compacted change has made obsolete.  `walk` points to the
- * change.  The obsolete rows are the key's previous version and, if the change is a delete, the
- * change itself.  A row is queued only if it is older than the compaction revision,
- * `mvcc->horizon`, because a watch may still start at that revision.
+/* Queues for deletion the rows that are made obsolete by the change at `walk`: the key's previous
+ * version and, if the change is a delete, the change itself.  A watch may still start at the
+ * compaction revision, `mvcc->horizon`, and needs the rows of that revision.  So only older rows
+ * are queued.
  *
  * The change's row in TABLE_VERSIONS is not queued, but deleted at once. */
 static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)

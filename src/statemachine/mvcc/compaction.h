@@ -16,9 +16,9 @@
  * Returns ERR_COMPACTED if `revision` is not above that of the previous compaction, and
  * ERR_OUT_OF_RANGE if `revision` is in the future.  Any other error is a failure of the store. */
 MUST_CHECK enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision);
-/* Finds the latest revision up to which the history may be compacted.  A revision qualifies if
- * compacting there keeps at least `bytes` of changes.  It also qualifies if that drops only
- * revisions from before the time `time_ms`.  See statemachine_find_compaction for details. */
+/* Sets *revision to the latest revision up to which the history may be compacted.  The newest
+ * `bytes` of changes must be kept, but changes from before the time `time_ms` may be dropped in any
+ * case.  See statemachine_find_compaction for details. */
 MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
                                          uint64_t *revision);
 /* Raises the latest revision to `revision` without changing any key, and compacts all history
@@ -32,12 +32,12 @@ MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out
  * finished. */
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
 /* Makes the sweep (the removal of compacted versions) visit a change that was just inserted at
- * `added`, and resumes the sweep if it had finished.  `added` must be the last change of revision
+ * `added`.  Resumes the sweep if it had finished.  `added` must be the last change of revision
  * `mvcc->horizon`, the last revision that the sweep covers.
  *
- * An import from etcd calls this after it has inserted a delete there.  Otherwise the deleted value
- * would take up disk space until the next compaction.  If the store is full, there may never be
- * another compaction. */
+ * An import from etcd removes a key by inserting a delete into that revision.  The key's old value
+ * is freed only when the sweep visits the delete.  Without this call, a finished sweep would not
+ * run again until the next compaction, which may never come if the store is full. */
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
 /* Deletes the old key versions that a compaction has made unreadable.  Stops early if the time
  * budget `*work` runs out.  Once all those versions are deleted, sets `mvcc->swept` to the

@@ -1,5 +1,8 @@
-/* count_cache.c - stores recent counts of large ranges, and chooses the one that is closest to a
- * new count.  The cache is a short array, because only large counts search it. */
+/* count_cache.c - remembers how many keys some large ranges had, and picks the entry from which a
+ * new count is cheapest to derive.
+ *
+ * The cache is a short array with a linear search.  Only counts of large ranges use the cache, and
+ * the search costs little compared with such a count. */
 #include "count_cache.h"
 
 #include <stdlib.h>
@@ -61,7 +64,9 @@ static struct rating rate(const struct known_count *entry, struct slice lower, s
     }
     bool encloses = has_same_upper ? slice_compare(entry_lower, lower) <= 0
                                    : upper.size > 0 && kv_range_contains(lower, entry_upper, upper);
-    /* The closest enclosing range has the fewest keys, and the closest inner range has the most. */
+    /* Prefer the cached range that differs from the wanted range by the fewest keys.  Among ranges
+     * that enclose the wanted one, that is the smallest.  Among ranges inside it, that is the
+     * largest, so their `n` is inverted. */
     return encloses ? (struct rating){ ENCLOSES_AT_SAME_VIEW, entry->n }
                     : (struct rating){ INSIDE_AT_SAME_VIEW, UINT64_MAX - entry->n };
 }

@@ -27,8 +27,12 @@ struct count_cache {
     unsigned n;
 };
 
-/* The state of a count between two calls of mvcc_count.  counts.c explains the two methods that
- * compete for the result: the scan and the derivation. */
+/* Counting the keys of a range can take several calls of mvcc_count.  This struct keeps the
+ * progress between the calls.
+ *
+ * Two methods take turns until one has the result (counts.c).  The *scan* visits every key in the
+ * range.  The *derivation* starts from a cached count of a similar range, and corrects that
+ * count. */
 struct count_progress {
     /* The units of work that each method has spent so far. */
     uint64_t scan_work, derivation_work;
@@ -38,14 +42,18 @@ struct count_progress {
     int64_t correction;
     /* The derivation has yet to read the changes from `next_change` up to `changes_end`. */
     struct kv_position next_change, changes_end;
-    /* The last key that the derivation has passed between the source's bound and the new bound, or
-     * NULL. */
+    /* The range of `source` may differ from the range that is being counted.  The derivation then
+     * counts the keys that lie in only one of the two ranges, which may take several calls.  The
+     * next call continues after this key.  NULL at the start. */
     struct blob *last_key;
 };
 
-/* Returns the entry from which the count of the given range at `view` can probably be derived with
- * the least work.  Only an entry that has the same lower or the same upper bound qualifies, and
- * only if its view has a revision above `horizon`.  Returns NULL if no entry qualifies. */
+/* The caller wants to count the keys from `lower` to `upper` at `view`, a point in the history.
+ * Returns the cached count that is probably the cheapest to correct into that count, or NULL if
+ * none is usable.
+ *
+ * A usable cached count has the same `lower` or the same `upper`.  Its revision must also be above
+ * `horizon`, the revision up to which the history may have been deleted. */
 const struct known_count *count_cache_find(const struct count_cache *cache, struct slice lower,
                                            struct slice upper, struct kv_position view,
                                            uint64_t horizon);

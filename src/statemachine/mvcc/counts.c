@@ -34,15 +34,17 @@
 #include <holdfast/state_store.h>
 
 enum {
-    /* The units of work in the first turn of each method.  The scan begins, so a range that it can
-     * count in one turn never uses the cache. */
+    /* Two methods of counting take turns: scanning the range, and deriving the count from a cached
+     * one.  Each method gets this many units of work in its first turn.  The scan goes first, so a
+     * small range is counted without using the cache. */
     FIRST_TURN_WORK = 256,
-    /* Each turn reopens its cursors, so later turns are longer.  They get an additional share of
-     * the work that the method has spent so far. */
+    /* A turn gets FIRST_TURN_WORK, plus the method's work so far divided by this number.  The turns
+     * grow because each one must reopen its cursors, so many short turns would waste time. */
     TURN_GROWTH_DIVISOR = 2,
-    /* If a derivation has cost at most this much work, its result replaces its source in the cache,
-     * because the source can be derived again just as cheaply.  A list with many pages then
-     * occupies only one entry, and does not push the entries of other lists out. */
+    /* A new count can be derived from a cached count.  If that took at most this much work, the old
+     * count is removed from the cache, because it would be just as cheap to derive from the new
+     * one.  Otherwise a client that pages through a long list would leave one count per page in the
+     * cache, and push out the counts of other lists. */
     CHEAP_DERIVATION_WORK = 8192,
 };
 
@@ -64,15 +66,17 @@ bool list_query_is_plain_count(const struct list_query *query)
 static struct list_query count_query(struct slice lower, struct slice upper)
 {
     struct list_query query = { .start = lower, .end = upper, .count_only = true };
-    /* `start` must not be longer than a key.  The keys at or above a longer bound are exactly the
-     * keys above the bound's first KEY_SIZE_MAX bytes. */
+    /* `lower` may be longer than any key, but `start` must not be.  So cut the bound to
+     * KEY_SIZE_MAX bytes.  A key that equals the cut bound sorts before `lower`, so set `after` to
+     * exclude that key. */
     if (lower.size > KEY_SIZE_MAX)
         query.start = query.after = slice_of(lower.data, KEY_SIZE_MAX);
     return query;
 }
 
-/* Returns true if all changes before `view` are final.  The changes of a partly applied revision
- * are not: they may be rolled back, or a large delete may not have written them yet. */
+/* Returns true if `view` sees only fully applied revisions, so that a count at `view` can never
+ * change.  A partly applied revision may still be rolled back, or may be in the middle of a large
+ * delete. */
 static bool is_final(const struct mvcc *mvcc, struct kv_position view)
 {
     return !kv_position_before(kv_view_at(mvcc->revision), view);
@@ -93,15 +97,16 @@ static void begin_derivation(const struct counting *counting, struct count_progr
     progress->changes_end = is_source_older ? counting->view : source->view;
 }
 
-/* Returns true if the count has a source, and this node has all changes between the source's view
- * and the wanted view.  A sweep may delete those changes while the count is paused. */
+/* Returns true if the wanted count can be derived from a cached count, `progress->source`.
+ * Deriving reads the changes that were made between the revisions of the two counts.  So those
+ * changes must be completely applied, and must still be stored.  The answer can change while the
+ * count is paused, because compaction deletes old changes. */
 static bool can_derive(const struct mvcc *mvcc, const struct count_progress *progress)
 {
     return progress->source.lower != NULL && progress->source.view.revision > mvcc->horizon &&
            is_final(mvcc, progress->changes_end);
 }
 
-/* Returns 1 if `change` creates a key in the range of `source`, -1 if it deletes one, or else 0. */
 static int keys_added_by(const struct change_row *change, const struct known_count *source)
 {
     int exists_afterwards = change->version != 0, existed_before = change->replaces;
@@ -111,8 +116,9 @@ static int keys_added_by(const struct change_row *change, const struct known_cou
     return exists_afterwards - existed_before;
 }
 
-/* Step 1: corrects the source's count for the keys that were created or deleted between its view
- * and the wanted view. */
+/* Step 1 of deriving a count from a cached one, `progress->source`.  The cached count was taken at
+ * another point in the history than the wanted one, `counting->view`.  This step corrects the count
+ * for the keys that were created or deleted between those two points. */
 static enum err correct_for_changes(const struct counting *counting,
                                     struct count_progress *progress, uint64_t *work)
 {
@@ -144,9 +150,10 @@ static enum err correct_for_changes(const struct counting *counting,
     return err;
 }
 
-/* The source's range and the wanted range share one bound.  Sets *query to count the keys between
- * their other bounds.  Returns 1 if only the wanted range has those keys, -1 if only the source has
- * them, and 0 if the ranges are equal. */
+/* `source` is an earlier count of a range that shares one bound with the range in `counting`.  Sets
+ * *query to count the keys that lie in only one of the two ranges.  For [a,m) and [a,p), those are
+ * the keys in [m,p).  Returns 1 if that count must be added to `source->n`, -1 if it must be
+ * subtracted, and 0 if the ranges are equal. */
 static int find_difference(const struct counting *counting, const struct known_count *source,
                            struct list_query *query)
 {
@@ -165,8 +172,9 @@ static int find_difference(const struct counting *counting, const struct known_c
     return is_wider ? 1 : -1;
 }
 
-/* Step 2: corrects the source's count for the keys that lie in only one of the two ranges.  Sets
- * *is_done when all of those keys are counted. */
+/* Corrects a cached count (`progress->source`) whose key range differs from the wanted range.  For
+ * example, if [c, z) is cached and [d, z) is wanted, the keys in [c, d) are counted and subtracted.
+ * Sets *is_done when the correction is complete.  This is step 2 at the top of this file. */
 static enum err correct_for_bound(const struct counting *counting, struct count_progress *progress,
                                   uint64_t *work, bool *is_done)
 {
@@ -183,7 +191,9 @@ static enum err correct_for_bound(const struct counting *counting, struct count_
     return err;
 }
 
-/* Continues the derivation until `*work` is spent, and completes the result if it gets that far. */
+/* Computes the count of keys by correcting a cached count, first for the changes between the two
+ * revisions and then for the different bound.  Stops when `*work` is spent, and the next call
+ * continues from there.  Sets `counting->result` once both corrections are done. */
 static enum err derive(const struct counting *counting, uint64_t *work)
 {
     struct count_progress *progress = counting->result->count_progress;

@@ -10,9 +10,9 @@
 
 /* Returns true if `query` asks for the number of all keys in a range, which mvcc_count can find. */
 bool list_query_is_plain_count(const struct list_query *query);
-/* Has the same contract and the same result as mvcc_list, for a query that is a plain count.  The
- * work that it spends depends on the counts that this node has made before, so a transaction must
- * not call it. */
+/* Has the same contract and the same result as mvcc_list, for a query that is a plain count.  It
+ * saves work by using this node's cache of earlier counts, so the work that it spends differs from
+ * node to node.  Do not call it in a transaction, whose reads must cost the same on every node. */
 MUST_CHECK enum err mvcc_count(struct mvcc *mvcc, struct kv_position view,
                                const struct list_query *query, struct list_result *result,
                                uint64_t *work);

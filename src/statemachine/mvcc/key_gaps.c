@@ -39,8 +39,8 @@ static void remove_gap(struct key_gaps *gaps, struct key_gap *gap)
     free(gap);
 }
 
-/* A gap is a range of keys that is known to have no rows.  Returns the gap for which gap->after <=
- * key < gap->end, or NULL if there is none. */
+/* Returns the gap that contains `key` or begins right after it (gap->after <= key < gap->end), or
+ * NULL if there is none.  A gap is a range of keys that is known to have no rows. */
 static struct key_gap *find_gap(struct key_gaps *gaps, struct slice key)
 {
     struct key_gap *last = NULL;

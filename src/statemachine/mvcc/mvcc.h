@@ -61,9 +61,9 @@ struct mvcc {
      * values count toward the quota (see key_data_bytes). */
     uint64_t keys, data_bytes;
     /* `charged` is an upper bound on the bytes that all changes so far have added to the state's
-     * file.  Even a delete adds bytes, because it is recorded in the history.  Those bytes are
-     * charged in advance, when the key is created.  `prepaid` is the part of `charged` that is for
-     * deleting the keys that still exist. */
+     * file.  A delete adds bytes too, because it is recorded in the history.  The bytes for
+     * deleting a key are added to `charged` in advance, when the key is created.  `prepaid` is the
+     * sum of those advance charges for the keys that still exist. */
     uint64_t charged, prepaid;
     /* The total size in bytes of all changes ever made.  Each change counts its key, its value and
      * KEY_OVERHEAD (change_row_weight). */

@@ -87,9 +87,9 @@ void list_result_set_last(struct list_result *result, struct slice key)
     result->last = last;
 }
 
-/* Makes the next page continue after the last returned item.  Continuing after the last scanned key
- * would not be deterministic: the scan also passes deleted keys, and each node purges those at a
- * different time. */
+/* Ends the page, and makes the next page continue after the last returned item.  The scan may have
+ * gone further, over deleted keys.  But each node purges deleted keys at a different time, so the
+ * last scanned key could differ from node to node. */
 void list_result_end_with_more(struct list_result *result)
 {
     struct kv_item item = { 0 };
@@ -140,12 +140,14 @@ static size_t bytes_max_of(const struct list_query *query)
     return query->bytes_max > 0 ? query->bytes_max : PAGE_BYTES_MAX;
 }
 
-/* Makes room for the next item, of `item_size` bytes.  Each time a page grows, its content may be
- * copied.  So once a page has turned out to be large, it gets all the room that it
- * will need if its further items are as large as the earlier ones. */
+/* Prepares the result's buffer (`page`) for the next item, of `item_size` bytes.  Growing the
+ * buffer may copy its content, which is costly once the buffer is large.  So this function
+ * estimates a large buffer's final size from the items so far, and reserves that size in one
+ * step. */
 static void grow_page(const struct listing *listing, size_t item_size)
 {
-    /* GROWTH_MAX bounds the unused room of a page that ends early, relative to its content. */
+    /* The list may end sooner than expected, and the reserved room is then wasted.  So a page
+     * reserves at most GROWTH_MAX times its current size. */
     enum { LARGE_PAGE_BYTES = 16 * 1024, GROWTH_MAX = 16 };
     struct kv_page *page = &listing->result->items;
     uint64_t needed = page->size + item_size, limit = listing->query->limit;
@@ -210,8 +212,11 @@ static enum err add_to_page(struct listing *listing, struct slice key, struct ve
     return has_waited_for_disk ? prefetch_values(listing, key) : OK;
 }
 
-/* Adds or counts a key.  If the query has a delimiter and the key lies in a folder such as "a/",
- * adds the folder instead, and skips the folder's other keys. */
+/* Adds `key` to the page, or only counts it if the query has `count_only`.
+ *
+ * A query with a delimiter groups keys into folders: with the delimiter "/", the keys "a/1" and
+ * "a/2" yield the single item "a/".  For a key in a folder, the function adds or counts the folder
+ * instead, and skips the folder's other keys. */
 static enum err add_entry(struct listing *listing, struct slice key, struct version *version)
 {
     struct slice folder = folder_of(listing, key);
@@ -227,8 +232,9 @@ static enum err add_entry(struct listing *listing, struct slice key, struct vers
     return err;
 }
 
-/* Adds a key unless the query's filter rejects it.  The filter sees keys and not folders, so a
- * folder is listed only if the filter accepts one of its keys. */
+/* Adds `key` to the listing, unless the query's filter rejects it.  A query with a delimiter lists
+ * a folder such as "a/" in place of the keys "a/1" and "a/2".  The filter is still called with the
+ * keys, so "a/" appears only if the filter accepts one of them. */
 static enum err add_item(struct listing *listing, struct slice key, struct version *version)
 {
     const struct list_query *query = listing->query;
@@ -245,11 +251,12 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     return err;
 }
 
-/* Adds `key` to the page if it was put or deleted after the revision that is being listed.
+/* Handles one key for a query with `changed_only`, which asks for the keys that were put or deleted
+ * after the revision `listing->view`.  Adds `key` to the page if it is such a key.
  *
- * `row` may not show a delete yet.  A delete of a large range, or of a lease's keys, is visible to
- * reads at once, but updates the rows gradually.  So the function also checks whether such an
- * unfinished delete covers `key`. */
+ * `row` alone cannot always tell.  Deleting a large range, or a lease's keys, takes effect for
+ * readers at once, but the rows are updated only gradually.  So `key` also counts as changed if
+ * such an unfinished delete covers it. */
 static enum err add_if_changed(struct listing *listing, struct slice key,
                                const struct index_row *row)
 {
@@ -297,8 +304,9 @@ static enum err visit(struct listing *listing, const struct walk *walk)
         return OK;
     if (listing->query->changed_only)
         return add_if_changed(listing, walk->key, &version.row);
-    /* A key that still exists, and was created before the view, existed at the view.  A count needs
-     * to know no more, so it need not look up the version that the key had then. */
+    /* A count only asks whether the key existed at the revision being read (`listing->view`).  It
+     * did if it was created before that revision and still exists.  So skip the search for the
+     * key's old version. */
     if (listing->query->count_only && is_live &&
         version.row.create_revision < listing->view.revision)
         return add_entry(listing, walk->key, &version);
@@ -332,10 +340,12 @@ static int merge_order(const struct listing *listing)
     return slice_compare(listing->live.key, listing->deleted.key);
 }
 
-/* A fast path for count-only queries: counts many keys in one step, without looking at each key.
- * That is correct only if every key in TABLE_KEYS counts.  So the function does nothing if the
- * query has a pattern, or while a range is being deleted.  It also requires `keys_only`, which is
- * set only for a count at the latest revision. */
+/* A fast path for count-only queries: counts many rows of TABLE_KEYS in one step, without looking
+ * at them.  The function does nothing in these cases, where some rows may have to be left out of
+ * the count:
+ *   - `keys_only` is false.  walk_rest sets it only for a plain count at the latest revision.
+ *   - A range is being deleted.  Some of its rows still exist, but reads must not see them.
+ *   - The query has a pattern, which each key must match. */
 static enum err count_many(struct listing *listing)
 {
     uint64_t n = *listing->work;
@@ -348,11 +358,13 @@ static enum err count_many(struct listing *listing)
     return err;
 }
 
-/* A listing with a delimiter needs to find only one key in a folder such as "a/" to show that the
- * folder exists.  The listing merges two sequences: the current (live) keys and the deleted keys.
- * If the next key of both is in the same folder, try the live key first.  That may save examining a
- * long run of deleted keys.  A query with a filter does without this shortcut, because the filter
- * may count its calls, and must see each key once and in order. */
+/* A shortcut for a listing with a delimiter, which needs only one key such as "a/x" to report the
+ * folder "a/".  Call this before visiting a deleted key.  If the next live key is in the same
+ * folder, this function visits the live key first.  If that adds the folder to the result, the
+ * listing skips the rest of the folder, which may hold many deleted keys.
+ *
+ * The shortcut visits a key out of order, and perhaps twice.  So it is not used with a filter,
+ * which must see each key once and in order. */
 static enum err try_live_key_first(struct listing *listing)
 {
     if (listing->query->filter != NULL)

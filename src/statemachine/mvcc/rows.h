@@ -54,9 +54,11 @@ size_t change_row_size(const struct change_row *change);
 void change_row_encode(const struct change_row *change, unsigned char *out);
 bool change_row_decode(struct slice key, struct slice row, struct change_row *out);
 /* Returns about how many bytes the change takes in the store.  The result depends only on the sizes
- * of the key and the value, so it is the same on all nodes.  change_row_size is exact, but can
- * differ between nodes: a row omits `previous` if that change was a delete that this node has
- * already removed after a compaction. */
+ * of the key and the value, so it is the same on all nodes.
+ *
+ * change_row_size is exact, but can differ between nodes.  When a deleted key is put again, the new
+ * row links to the delete (`previous`).  A node that has already removed the delete after a
+ * compaction leaves that link out. */
 uint64_t change_row_weight(const struct change_row *change);
 
 /* ---- TABLE_VERSIONS: shortcuts into the long history of a key

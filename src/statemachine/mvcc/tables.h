@@ -137,9 +137,9 @@ MUST_CHECK enum err walk_next(struct walk *walk);
 MUST_CHECK enum err walk_jump(struct walk *walk, struct slice key);
 MUST_CHECK enum err walk_skip_tombstones(struct walk *walk);
 /* Advances the iterator `walk` by at most *n existing keys, and sets *n to the number of keys
- * skipped.  This counts keys much faster than walk_next.  It skips only keys in the store, and
- * stops before the next key that is in a write buffer, so it may not advance at all.  The iterator
- * must run forward, and must have `keys_only` set. */
+ * skipped.  This counts keys much faster than walk_next, but works only for keys that have been
+ * flushed to the store.  It stops before the next key that is in a write buffer, so *n may become 0
+ * although keys remain.  The iterator must run forward, and must have `keys_only` set. */
 MUST_CHECK enum err walk_skip_keys(struct walk *walk, uint64_t *n);
 void walk_close(struct walk *walk);
 

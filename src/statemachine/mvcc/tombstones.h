@@ -9,9 +9,9 @@
 
 #include <stdint.h>
 
-/* Advances the iterator `walk` to the next row that exists, past the keys that the write buffer
- * marks as deleted.  The iterator must be over TABLE_KEYS or a table of leases.  If the
- * time budget `*work` runs out first, the iterator stays on a deleted key. */
+/* If the iterator `walk` is on a key that the write buffer marks as deleted, advances it to the
+ * next key that is not deleted.  If the time budget `*work` runs out first, the iterator stops on a
+ * deleted key.  The iterator must be over TABLE_KEYS or a table of leases. */
 MUST_CHECK enum err mvcc_pass_tombstones(struct mvcc *mvcc, struct walk *walk, uint64_t *work);
 
 #endif

@@ -201,10 +201,10 @@ enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
     return OK;
 }
 
-/* Removing the key from TABLE_KEYS would be enough for reads, because the whole history counts as
- * compacted during an import.  But compaction finds an old value only through the change that
- * replaced it.  So also insert a delete into the history, or the key's value would stay in the
- * store forever. */
+/* Removes the key from TABLE_KEYS, and also inserts a delete into the history.  No read needs that
+ * delete, because older revisions cannot be read during an import.  But compaction finds an old
+ * value only through the change that replaced it.  Without the delete, the key's value would stay
+ * in the store forever. */
 void mvcc_unload(struct mvcc *mvcc, struct slice key, const struct index_row *before, uint32_t sub,
                  uint64_t *work)
 {

@@ -32,9 +32,9 @@ typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t h
 /* Rolls back the last change of the uncommitted revision.  Passes to `fn` the leases that the key
  * had before and after the rollback. */
 MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work);
-/* Makes the uncommitted revision readable before it is finished.  The caller promises that the
- * revision's remaining changes only delete the keys from `lower` up to `upper`.  Reads at that
- * revision treat the range as empty, and so need not wait for a deletion that may take seconds. */
+/* Deleting a large range of keys can take seconds.  This function lets reads see the unfinished
+ * revision early: they treat the range [lower, upper) as already empty.  The caller promises that
+ * deleting the keys in that range is all that remains to be done in the revision. */
 void mvcc_publish_range_delete(struct mvcc *mvcc, struct slice lower, struct slice upper);
 /* Lets reads see the uncommitted revision before it is finished.  The caller promises that the
  * revision's remaining changes only delete the keys that are bound to `lease`.  Reads of the
@@ -43,13 +43,15 @@ void mvcc_publish_lease_end(struct mvcc *mvcc, uint64_t lease);
 /* Completes the uncommitted revision, so that reads see it.  If no key was changed, no revision is
  * created. */
 void mvcc_commit(struct mvcc *mvcc);
-/* Inserts a key that is imported from etcd, without making a new revision.  Sets *after to the
- * key's new row in TABLE_KEYS.  The key must not exist yet.  Call mvcc_jump first, so that no read
- * can see a revision older than the latest one.
+/* Inserts a key that is imported from etcd, without making a new revision.  The key must not exist
+ * yet.  Sets *after to the key's new row in TABLE_KEYS.
  *
- * The put is stored at the key's original revision, `item->revision`, which must not exceed the
- * latest revision.  `sub` is the put's sequence number within that revision.  It must be higher
- * than every `sub` used so far, in any revision. */
+ * The put goes into the history at the key's original revision, `item->revision`, which must not
+ * exceed the latest revision.  That changes what past revisions contain.  So the caller must first
+ * make them unreadable, by compacting the whole history with mvcc_jump.
+ *
+ * `sub` is the put's sequence number within its revision.  It must be higher than every `sub` used
+ * so far, in any revision. */
 MUST_CHECK enum err mvcc_load(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
                               struct index_row *after, uint64_t *work);
 /* Removes a key during an import from etcd.  The caller must first have compacted the whole history

@@ -30,8 +30,8 @@ MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct
  * search goes back from there through the key's earlier changes, until it finds one that lies
  * before `view`.
  *
- * If `from` itself lies before `view`, the function returns ERR_KEY_NOT_FOUND without reading the
- * change.  That is right for a delete, but the caller must handle a put before `view` by itself. */
+ * Do not pass a put that lies before `view` as `from`.  The function assumes that any `from` before
+ * `view` is a delete, and returns ERR_KEY_NOT_FOUND. */
 MUST_CHECK enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                      struct kv_position from, struct version *out, uint64_t *work);
 /* Refers to one change of a key, which is a put or a delete.  If `at.revision` is 0, no change is
@@ -40,12 +40,12 @@ struct change_link {
     struct kv_position at;
     bool is_put;
 };
-/* Finds the last change of `key`, put or delete, before the position `view` in the history.  *out
- * may refer to a delete older than `mvcc->horizon`.  Do not read the row of such a delete, because
- * compaction may have removed the row.
+/* Finds the last change of `key`, put or delete, before the position `view` in the history.  If
+ * *out is a delete older than `mvcc->horizon`, do not read its row: compaction may have removed the
+ * row.
  *
- * A delete of many keys runs in steps.  Until the delete reaches a key, this function reports the
- * key's previous change, whereas mvcc_find already treats the key as deleted. */
+ * A delete of many keys runs in steps, and this function sees the delete only once a step has
+ * reached `key`.  mvcc_find differs: it treats all those keys as deleted from the start. */
 MUST_CHECK enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                    struct change_link *out, uint64_t *work);
 /* Sets version->value, unless it is set already.  The value points into the store or the write

@@ -96,8 +96,9 @@ static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *
     bool is_beyond_next = backward ? next_order < 0 : next_order > 0;
     if (is_beyond_next)
         return false;
-    /* If the key lies between `finger` and `next`, it must be inserted below one of the two.  Use
-     * `finger` if its child on the key's side is empty, and `next` otherwise. */
+    /* If `next` has the key, return `next`.  Otherwise the key lies between `finger` and `next`,
+     * and would be inserted as a child of one of them.  The parent is `finger` if it has no child
+     * on that side yet, and `next` if it has one. */
     const struct buffer_node *child = backward ? RB_LEFT(finger, link) : RB_RIGHT(finger, link);
     if (next_order == 0 || child != NULL)
         *out = (struct place){ next, next_order };

@@ -72,8 +72,8 @@ struct write_buffer {
     /* A caller sets this flag while it inserts rows into the middle of TABLE_REVISIONS.  Such rows
      * make the flush rewrite existing pages, which appended rows do not. */
     bool inserts_old_changes;
-    /* The approximate size of the row that is about to be deleted from TABLE_REVISIONS.  The caller
-     * sets it before the delete.  It is used to estimate how many pages the flush will rewrite. */
+    /* Before a caller deletes a row from TABLE_REVISIONS, it stores the row's approximate size
+     * here.  The buffer uses the size to estimate how many pages the flush will rewrite. */
     size_t swept_bytes;
 };
 

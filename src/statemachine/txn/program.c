@@ -67,9 +67,9 @@ size_t program_run_bytes(const struct program_run *run)
     return run->values.size + run->page.items.size;
 }
 
-/* Returns how much reading a transaction may do if its log entry is not marked as expensive.  The
- * result is in units of work, which estimate processor time.  It is enough to list one full page of
- * keys, plus an allowance for each operation and its value. */
+/* Returns the limit on reading for a transaction of the class NOT_EXPENSIVE, in units of estimated
+ * processor time (work.h).  The limit lets the transaction list one full page of keys.  Each
+ * operation adds a little to the limit, depending on the size of its value. */
 static int64_t ordinary_read_max(const struct command *command)
 {
     enum { FIXED = PAGE_BYTES_MAX / WORK_READ_BYTES, PER_OP = 1 + WORK_ITEM + WORK_LOOKUP };
@@ -79,7 +79,8 @@ static int64_t ordinary_read_max(const struct command *command)
     return (int64_t)work;
 }
 
-/* Returns how much reading a transaction may do if its log entry has the class `cost`. */
+/* Returns how much reading a transaction may do, in units of work.  A transaction may read more if
+ * its log entry is marked as expensive; `cost` is that mark. */
 static int64_t read_max_of(enum write_cost cost, const struct command *command)
 {
     if (cost == EXPENSIVE_READS)
@@ -130,14 +131,15 @@ static bool can_fail(const struct kv_op *op)
     return !is_branch(op->type) && !is_plain_delete;
 }
 
-/* Returns true if the transaction needs a trial run, which finds out cheaply whether it would fail.
+/* Returns true if the transaction needs a trial run: a cheap rehearsal that finds out whether the
+ * transaction would fail.  The trial is always rolled back, and the real run follows only if the
+ * trial succeeded.  Two kinds of transaction need one:
  *
- * Deleting a million keys and then rolling back would hold up all other writes for seconds, and a
- * client could repeat that at will.  So a transaction that can still fail after a range delete gets
- * a trial run first.  In the trial, a range delete removes only the keys that the transaction's
- * other operations name.  The trial is then rolled back.
- *
- * A KV_REVERT also gets a trial run, which checks only the revert's condition and size. */
+ *   - An operation that can fail follows a range delete.  Deleting a million keys and rolling
+ *     back would hold up all other writes for seconds, and a client could repeat that at will.
+ *     The trial is cheap because it leaves most of the range in place (delete_named_keys).
+ *   - The transaction has a KV_REVERT that is not a dry run.  The trial only checks the revert's
+ *     condition and size. */
 static bool needs_trial(const struct command *command)
 {
     bool deletes_range = false;
@@ -176,8 +178,9 @@ static void advance(struct program_run *run, const struct kv_op *op)
     run->next += op->skip;
 }
 
-/* Returns true if the finished operation of `step` shows that a program with the flag
- * `must_be_ready` is not ready (command_program.h). */
+/* A program with the flag `must_be_ready` waits until its guards hold or, if it does not begin with
+ * a guard, until its pops find keys (command_program.h).  Returns true if the operation that has
+ * just finished is such a guard or pop, and shows that the program must keep waiting. */
 static bool shows_not_ready(const struct step *step)
 {
     const struct command *command = step->command;
@@ -198,9 +201,9 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work, NULL };
-    /* The first pass over a transaction evaluates its guards (conditions).  It leaves the result
-     * type KV_GUARD for each guard, and KV_SKIP for each operation in a branch that is not taken.
-     * Any later pass steps over both kinds, and runs only the other operations. */
+    /* The first pass over a transaction evaluates its guards (conditions).  It marks the result of
+     * each guard as KV_GUARD, and the result of each operation in a branch that is not taken as
+     * KV_SKIP.  Later passes skip the operations with either mark. */
     if (run->has_run_guards && is_branch(step.result->type)) {
         run->next++;
         return OK;
@@ -257,10 +260,10 @@ enum err program_roll_back(struct statemachine *sm, uint64_t *work)
     return err;
 }
 
-/* Call after an operation has failed with ERR_TOO_LARGE.  Each transaction runs in a cost class,
- * which limits how much it may read and return.  Returns the next class in which this transaction
- * may get past the failed operation.  If that class differs from `run->cost`, the leader proposes
- * the transaction again in that class. */
+/* Call after an operation has failed with ERR_TOO_LARGE.  A transaction's cost class (`run->cost`)
+ * limits how much it may read and return.  If another class has a higher limit that may help,
+ * returns that class, and the leader proposes the transaction again.  Otherwise returns
+ * `run->cost`, and the error is final. */
 static enum write_cost needed_cost(const struct program_run *run)
 {
     enum kv_op_type type = run->outcome.results[run->next].type;

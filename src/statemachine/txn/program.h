@@ -4,9 +4,9 @@
  * (command_program.h).  When a lease ends, its keys are deleted by a program with a single
  * operation.
  *
- * A program writes its changes straight into the next revision, which readers do not see yet.  If
- * an operation fails, the changes are rolled back.  So a program's own memory does not grow with
- * the amount of data that it changes. */
+ * A program does not collect its changes in memory of its own, which would grow with the amount of
+ * data changed.  It writes them straight into the next revision, which readers do not see yet.  If
+ * an operation fails, the changes are rolled back. */
 #ifndef STATEMACHINE_TXN_PROGRAM_H
 #define STATEMACHINE_TXN_PROGRAM_H
 
@@ -42,9 +42,9 @@ struct program_run {
     /* The disk space that a revert will need.  The revert computes this total before it changes any
      * key. */
     struct growth growth;
-    /* False during the first pass over the operations, and true afterwards.  The first pass changes
-     * no keys.  It evaluates the guards (the transaction's conditions), and marks each operation
-     * that must not run as KV_SKIP in `outcome.results`. */
+    /* True once the first pass over the operations has ended.  That pass changes no keys.  It
+     * evaluates the guards (the transaction's conditions), which select the branches to run.  The
+     * operations in the other branches are marked as KV_SKIP in `outcome.results`. */
     bool has_run_guards;
     /* True during a trial run: a cheap run of the transaction that finds out whether it would fail,
      * and is then rolled back.  needs_trial in program.c explains which transactions get a trial
@@ -60,8 +60,10 @@ struct program_run {
      * page. */
     size_t page_at;
     uint64_t range_keys; /* How many keys of its range the current operation has examined so far. */
-    /* The progress of a pop through the claimed jobs of its queue.  If `jump_to` is not empty, the
-     * pop has ended its listing in order to continue after that key. */
+    /* A pop (KV_POP) looks for the first job in a queue that no worker has claimed.  `claim_scan`
+     * is its position in the cache of claimed jobs (claim_cache.h).  If the cache shows that the
+     * next jobs are all claimed, the pop skips them: it sets `jump_to`, and continues after that
+     * key.  Otherwise `jump_to` is empty. */
     struct claim_scan claim_scan;
     struct slice jump_to;
     /* False if the current pop must examine every job, and leave the claim cache alone. */

@@ -31,9 +31,10 @@
 #include <holdfast/statemachine_reads.h>
 
 enum {
-    /* The cost of reverting one key, in units of about 50 ns of the event loop's time budget.  Each
-     * key may need a disk read for its old version.  This high cost limits those reads: in one loop
-     * iteration, a revert reads no more values than a listing of keys may. */
+    /* The cost of reverting one key, in units of about 50 ns of the event loop's time budget.  The
+     * cost is set high because each key may need a disk read for its old version.  The budget of
+     * one loop iteration then allows a revert no more reads of values than it allows a listing of
+     * keys. */
     WORK_OLD_VERSION = 160,
 };
 
@@ -143,10 +144,10 @@ static enum err revert_key(const struct step *step, struct slice key)
         err = compare(step, key, &then, &now, &differs);
     if (err != OK || !differs)
         return err;
-    /* The revert must not delete the key of a lock that is still held.  is_left_alone normally
-     * protects such a key, because it has a lease.  But if a client has overwritten the key
-     * (`version` > 1), the key may have lost its lease.  So also recognize a lock by its key's
-     * name, NAME/LEASE.  The lock is held as long as the lease in that name exists. */
+    /* The revert must not delete the key of a lock that is still held.  A lock's key normally has a
+     * lease, and is_left_alone skips every key with a lease.  But the key may have lost its lease
+     * if a client has overwritten it (`version` > 1).  So check the key's name too.  A lock's key
+     * ends in "/" and the id of a lease, and the lock is held as long as that lease exists. */
     bool breaks_lock = !exists(&then) && now.row.version > 1 && lock_key_is_unambiguous(key) &&
                        leases_is_lock_key(step->sm, key);
     if (is_left_alone(&then, &now) || breaks_lock) {

@@ -39,9 +39,10 @@
 enum {
     INTEGER_TEXT_MAX = 20,
     PADDING_CHARACTER_MAX = 4, /* The most bytes that padding_character returns. */
-    /* A transaction first has a trial run, which only finds out whether the transaction would fail.
-     * In that run, a range delete searches the transaction's other operations for keys in its
-     * range.  Searching this many operations costs one unit of work (about 50 ns). */
+    /* A transaction first has a trial run, which only finds out whether it would fail.  To save
+     * time, a range delete in that run does not visit its whole range.  It goes through the
+     * transaction's operations instead, and deletes only the keys in the range that they use.
+     * Going through this many operations costs one unit of work (about 50 ns). */
     STEPS_PER_UNIT = 2,
     /* A put with `keep_value` copies the key's stored value into the new version of the key.
      * Copying this many bytes, and later writing them to disk, costs one unit of work (about 50
@@ -212,7 +213,8 @@ static enum err add_value(const struct step *step, size_t before)
     return is_logged ? charges_check_result(step->sm, run->outcome.n, run->values.size) : OK;
 }
 
-/* If `lease` is a key's own lease, adds the time until it runs out to the operation's result. */
+/* A put with a time to live creates a lease for that one key (own_leases.h).  If `lease` is such a
+ * lease, adds its remaining time to the operation's result.  Does nothing for other leases. */
 static enum err report_time_left(const struct step *step, uint64_t lease)
 {
     return leases_report_time_left(step->sm, lease, step->run->lease_clock_ms, step->result,
@@ -324,10 +326,14 @@ static enum err fail_out_of_range(const struct step *step, const struct version 
     return err == OK ? ERR_OUT_OF_RANGE : err;
 }
 
-/* Runs a KV_ADD, which increments the integer in a key and returns the sum.  An existing key keeps
- * its lease.  The operation's lease applies if the key is created.  The operation's time to live
- * also applies to an existing key without a lease.  Otherwise a rate limiter's counter would never
- * expire again after a late refund has recreated it. */
+/* Runs a KV_ADD, which increments the integer in a key and returns the sum.
+ *
+ * A new key gets the operation's lease or time to live.  An existing key keeps its lease.  If an
+ * existing key has no lease, it gets the operation's time to live, if there is one.
+ *
+ * That last rule is for counters that must expire, as in a rate limiter.  Suppose that the counter
+ * has just expired, and a client then adds -1 without a time to live.  That recreates the counter
+ * without a lease.  If later adds could not give it a time to live, it would never expire again. */
 static enum err add(const struct step *step, struct version *before)
 {
     char text[INTEGER_TEXT_MAX + 1];
@@ -348,10 +354,15 @@ static enum err add(const struct step *step, struct version *before)
                        : put(step, step->op->key, before, slice_text(text), before->row.lease);
 }
 
-/* Runs a KV_TOUCH, which restarts a key's time to live.  If the key has an own lease, this function
- * only notes that lease in the result.  leases_touch restarts the lease after the whole transaction
- * has succeeded, because a restart cannot be rolled back.  A key without a lease is put again,
- * because the lease is part of the key's version. */
+/* Runs a KV_TOUCH, which restarts a key's time to live.
+ *
+ * A key that was put with a time to live has a lease to itself, its *own lease*.  Restarting a
+ * lease cannot be rolled back, so this function only notes the lease in the result.  leases_touch
+ * restarts it after the whole transaction has succeeded.
+ *
+ * If the key has no lease and the operation supplies one, the key is put again, because changing a
+ * key's lease takes a new version of the key.  Any other key without an own lease gives
+ * ERR_BAD_REQUEST. */
 static enum err touch(const struct step *step, struct version *version)
 {
     if (version == NULL)
@@ -368,7 +379,9 @@ static enum err touch(const struct step *step, struct version *version)
 
 static void delete_key(const struct step *step, struct slice key, const struct version *before)
 {
-    /* The end of a lease names the lease's grant only if the leader has found the lease expired. */
+    /* Record whether the key expired or a client deleted it.  A COMMAND_END_LEASE has
+     * `lease.granted` set if the leader found the lease expired, and 0 if a client revoked the
+     * lease. */
     if (step->command->type == COMMAND_END_LEASE && step->command->lease.granted != 0)
         mvcc_expire(&step->sm->mvcc, key, &before->row, step->work);
     else
@@ -445,13 +458,15 @@ static enum err delete_if_covered(const struct step *step, struct slice key)
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-/* Stands in for a range delete during a trial run.  A trial run only finds out whether the
- * transaction would fail, so it avoids deleting the whole range.  Instead, this function records
- * the range in `run->hidden`, which makes later listings skip the range's keys.
+/* Stands in for a range delete during a trial run, which only finds out whether the transaction
+ * would fail.  To save time, the function just records the range in `run->hidden`.  Later listings
+ * then skip the range's keys.
  *
- * Hiding has no effect on operations that name a single key, or on keys that this transaction has
- * written.  So the function really deletes two kinds of keys in the range: those that any operation
- * names, and those in the result of an earlier append or pop, which can create keys. */
+ * That is not enough for two kinds of key in the range, so the function really deletes them:
+ *   - A key that any operation of the transaction names.  Operations on a single key do not
+ *     look at `run->hidden`.
+ *   - A key in the result of an earlier append or pop.  The transaction may have created that
+ *     key, and listings never skip a key that the transaction has written. */
 static enum err delete_named_keys(const struct step *step)
 {
     struct program_run *run = step->run;
@@ -549,8 +564,9 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
     return err == OK ? count_read(step, run->n_hidden + value_work) : err;
 }
 
-/* The filter for a list with a pattern or a delimiter.  It tests the pattern itself, instead of
- * leaving that to mvcc_list, so that the keys that do not match count toward the read limit too. */
+/* The filter for a list with a pattern or a delimiter.  Every examined key must count toward the
+ * read limit, even a key that does not match the pattern.  So the pattern is tested here, because
+ * mvcc_list would drop such keys without calling the filter. */
 static enum err on_searched_key(const void *arg, struct slice key, struct version *version,
                                 enum list_choice *choice)
 {
@@ -559,7 +575,8 @@ static enum err on_searched_key(const void *arg, struct slice key, struct versio
     if (step->pattern != NULL && !mvcc_matches(step->pattern, key, &match_work))
         *choice = LIST_SKIP;
     work_spend(step->work, match_work);
-    /* The key is searched for the delimiter, and a seek then skips the rest of its folder. */
+    /* With a delimiter, each listed key costs extra: the list searches the key for the delimiter,
+     * and then seeks past the other keys in the same folder.  Count both here. */
     if (*choice == LIST_ADD && step->op->delimiter.size > 0)
         delimiter_work = delimiter_search_work(step->op->delimiter, key.size) + WORK_LOOKUP +
                          key_extra_work(key);
@@ -578,8 +595,9 @@ static enum err list_searched(const struct step *step, struct list_query query)
     if (searching.pattern != NULL)
         pattern_narrow(op->match, bounds, &query.start, &query.end);
     query.delimiter = op->delimiter;
-    /* The pattern is compiled again after each pause.  Nodes pause at different keys, so only the
-     * first compilation may count toward the read limit. */
+    /* A long search pauses, and compiles the pattern again each time it resumes.  Count only the
+     * first compilation toward the read limit.  Nodes pause at different keys, so counting every
+     * compilation could make the transaction exceed the limit on one node but not on another. */
     bool counts_compilation = searching.pattern != NULL && !step->run->in_range;
     enum err err = counts_compilation ? count_read(step, pattern_compile_work(&pattern)) : OK;
     return err == OK ? list_filtered(&searching, query, on_searched_key) : err;
@@ -620,7 +638,8 @@ static enum err on_first_key(const void *arg, struct slice key, struct version *
     return err;
 }
 
-/* Returns the key at which a filter has ended the listing, or an empty slice if there is none. */
+/* Returns the key that a filter such as on_first_key has put into `run->page`, or an empty slice if
+ * the filter found no key. */
 static struct slice found_key(const struct program_run *run)
 {
     struct kv_item item = { 0 };
@@ -655,8 +674,10 @@ static enum err create(const struct step *step, struct slice key)
     return add_value(step, before);
 }
 
-/* Writes the key of an appended job to `buf`: the queue's prefix, `padding`, the transaction's
- * revision, and the index of the operation.  No other append ever uses the same two numbers. */
+/* Builds the key for a job that is appended to a queue, in `buf`.  The key consists of the queue's
+ * prefix, `padding`, the transaction's revision, and the index of the operation.  The two numbers
+ * make the key unique.  `padding` is normally empty, and serves to make the key sort after the
+ * queue's last key (appended_key_after). */
 static struct slice appended_key(const struct step *step, struct slice padding, char *buf)
 {
     char *suffix = slice_copy(slice_copy(buf, step->op->key), padding);
@@ -665,9 +686,10 @@ static struct slice appended_key(const struct step *step, struct slice padding, 
     return slice_of(buf, (size_t)(suffix - buf) + APPEND_SUFFIX_SIZE);
 }
 
-/* Returns the lowest padding character that does not sort before the start of `name`.  The
- * characters are the highest printable one of ASCII, the highest one of UTF-8, and the highest
- * byte.  So a key stays ASCII or valid UTF-8 if the other keys of its queue are. */
+/* Chooses a character with which to pad a new key, so that the key will sort after `name`.  There
+ * are three choices, in ascending order: "~", the highest UTF-8 character, and the byte 0xff.
+ * Returns the first one that is at least as high as the start of `name`.  Preferring the lower ones
+ * keeps the new key ASCII, or valid UTF-8, if the queue's other keys are. */
 static struct slice padding_character(struct slice name)
 {
     const struct slice tilde = slice_text("~"), last_of_utf8 = slice_text("\xf4\x8f\xbf\xbf");
@@ -678,11 +700,15 @@ static struct slice padding_character(struct slice name)
     return slice_text("\xff");
 }
 
-/* Writes a key for an appended job to `buf` that sorts after `last`, the last key of the queue.
+/* Writes a key for a new job to `buf`.  The key sorts after `last`, the last key of the queue.
  *
- * The new key repeats the padding that `last` has after the queue's prefix.  It gets one more
- * padding character only if that is not enough, so the padding does not grow with each append.  No
- * other part of `last` is copied, because the client may lack the permission to read that key. */
+ * To get past `last`, the key has padding between the queue's prefix and the revision: high
+ * characters such as "~".  For example, "q/zebra" is followed by "q/~<revision>".  The function
+ * first tries the same padding as `last` has, so that keys do not grow with each append.  If that
+ * key does not sort after `last`, it adds one more padding character.
+ *
+ * Only the padding is copied from `last`, because the client may lack the permission to read that
+ * key. */
 static struct slice appended_key_after(const struct step *step, struct slice last, char *buf)
 {
     char padding[KEY_SIZE_MAX + PADDING_CHARACTER_MAX];
@@ -702,9 +728,12 @@ static struct slice appended_key_after(const struct step *step, struct slice las
     return appended_key(step, slice_of(padding, size + next.size), buf);
 }
 
-/* Runs a KV_APPEND, which creates a key after all keys of a queue.  Revisions only grow, so the
- * revision is normally enough to place the key there.  But the queue may also have keys that were
- * named by hand, or were imported from a cluster with higher revisions. */
+/* Runs a KV_APPEND, which creates a key that sorts after all other keys of a queue.
+ *
+ * The new key is the queue's prefix followed by the transaction's revision.  Revisions only grow,
+ * so that key normally sorts last.  But a key that was named by hand, or imported from a cluster
+ * with higher revisions, may sort later still.  If the queue has such a key, the new key gets
+ * padding after the prefix, so that it sorts last anyway. */
 static enum err append(const struct step *step)
 {
     char buf[KEY_SIZE_MAX + PADDING_CHARACTER_MAX + APPEND_SUFFIX_SIZE + 1];
@@ -721,9 +750,11 @@ static enum err append(const struct step *step)
     return key.size <= KEY_SIZE_MAX ? create(step, key) : ERR_TOO_LARGE;
 }
 
-/* Writes the key of the claim on `job` to `buf`: the prefix op->to, followed by the job's whole
- * key.  So the claim does not depend on the prefix by which a pop has found the job.  Returns an
- * empty slice if the key would be too long. */
+/* A pop can claim a job of a queue, by creating a key that marks the job as taken.  Writes that key
+ * to `buf` and returns it.  Returns an empty slice if the key would be too long.
+ *
+ * The key is op->to followed by the job's whole key, such as "taken/" + "jobs/mail/7".  With the
+ * whole key, a pop on "jobs/" and a pop on "jobs/mail/" see the same claim for that job. */
 static struct slice claim_key(const struct kv_op *op, struct slice job,
                               unsigned char buf[KEY_SIZE_MAX])
 {
@@ -733,7 +764,8 @@ static struct slice claim_key(const struct kv_op *op, struct slice job,
     return slice_of(buf, op->to.size + job.size);
 }
 
-/* Sets *is_free to true if `job` has no claim, and its key is short enough to get one. */
+/* Sets *is_free to true if a pop can claim `job`.  A claim is a key that consists of op->to and the
+ * job's key.  The job is free if that key does not exist yet, and would not exceed KEY_SIZE_MAX. */
 static enum err check_claim(const struct step *step, struct slice job, bool *is_free)
 {
     unsigned char buf[KEY_SIZE_MAX];
@@ -751,16 +783,21 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
     return OK;
 }
 
-/* Counts a free job for a pop with `dry_run`.  Ends the listing once the pop has enough jobs. */
+/* A KV_POP takes a key (a job) from a queue, but with `dry_run` it only counts the jobs that it
+ * could take.  This function counts one such job, and stops the scan once op->number jobs are
+ * counted. */
 static void count_free_job(const struct step *step, enum list_choice *choice)
 {
     step->run->free_items++;
     *choice = step->run->free_items >= step->op->number ? LIST_STOP : LIST_SKIP;
-    /* The scan may go on, but the claim cache assumes that all jobs behind a scan are claimed. */
+    /* Stop using the claim cache for this scan.  The scan may continue past this free job, and the
+     * cache would then record the job as claimed, along with the claimed jobs around it. */
     step->run->uses_claim_cache = false;
 }
 
-/* The filter that mvcc_list calls for each job if a pop has `dry_run`, but no prefix for claims. */
+/* A filter for mvcc_list that counts the jobs (the keys of a queue) for a KV_POP with `dry_run`.
+ * It is used if the real pop would delete its job instead of marking it as claimed.  Such a pop can
+ * take any job, so the filter does not look for claims. */
 static enum err on_job_to_count(const void *arg, struct slice job, struct version *version,
                                 enum list_choice *choice)
 {
@@ -770,9 +807,13 @@ static enum err on_job_to_count(const void *arg, struct slice job, struct versio
     return err;
 }
 
-/* The filter that mvcc_list calls for each job if a pop makes a claim.  Ends the listing at the
- * first free job, and puts that job into run->page.  It also ends the listing, and sets
- * run->jump_to, where the claim cache knows that the next jobs are claimed. */
+/* The filter that mvcc_list calls for each job in the queue, for a pop that claims a job (marks it
+ * as taken) instead of deleting it.  The filter ends the listing in two cases:
+ *   - `job` is free.  The filter puts it into run->page.
+ *   - The claim cache knows that the next jobs are claimed.  The filter sets
+ *     run->jump_to, so that the caller can skip those jobs.
+ *
+ * With `dry_run`, the filter only counts the free jobs, until it has found enough. */
 static enum err on_claimable_job(const void *arg, struct slice job, struct version *version,
                                  enum list_choice *choice)
 {
@@ -802,8 +843,9 @@ static enum err on_claimable_job(const void *arg, struct slice job, struct versi
     return err;
 }
 
-/* Adds the job with the key `job` to the result of a pop.  If op->to is empty, the job is deleted.
- * Otherwise the job stays in the queue, and is marked as taken by a new key, its claim. */
+/* Adds the job with the key `job` to the result of a pop.  If the prefix op->to is empty, the job
+ * is deleted.  Otherwise the job stays in the queue, and the pop creates a key under op->to.  That
+ * key, the "claim", marks the job as taken. */
 static enum err take(const struct step *step, struct slice job)
 {
     const struct kv_op *op = step->op;
@@ -817,14 +859,17 @@ static enum err take(const struct step *step, struct slice job)
         err = get(step, job, &version);
     if (err == OK && op->to.size == 0)
         delete_key(step, job, &version);
-    /* A pop returns the job that it took.  It does not also report that job as a deleted key, so
-     * reset the count. */
+    /* delete_key has counted the job in `deleted`.  Undo that, because a pop's result has only the
+     * job, and no count of deleted keys. */
     step->result->deleted = 0;
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-/* Returns true if the pop sees the keys that the claim cache describes, which are the latest ones.
- * A trial run may hide keys, and a transaction that bypasses the log may read an older revision. */
+/* Returns true if this step sees the latest state of the keys.  Only then may a pop use the cache
+ * of claimed jobs, which describes that state.  There are two ways to see a different state:
+ *   - A trial run only pretends to delete ranges, and hides their keys from itself (`n_hidden`).
+ *   - A read-only transaction runs outside the log (it is not `sm->run`), at a fixed revision.
+ *     A later log entry may have changed keys since, or may be changing them now. */
 static bool sees_latest_keys(const struct step *step)
 {
     const struct statemachine *sm = step->sm;
@@ -834,8 +879,13 @@ static bool sees_latest_keys(const struct step *step)
     return step->run == sm->run || (step->run->revision == sm->mvcc.revision && !is_applying);
 }
 
-/* Runs a KV_POP, which takes the first job from a queue.  If the pop makes a claim, it skips the
- * jobs that are claimed already.  With `dry_run`, it only counts free jobs in run->free_items. */
+/* Runs a KV_POP, which takes the first available job from a queue.
+ *
+ * If op->to is set, the pop does not delete the job, but marks it as taken by creating a key under
+ * that prefix (a "claim").  For such a pop, a job that already has a claim is not available.
+ *
+ * With `dry_run`, the pop takes nothing.  It counts up to op->number available jobs in
+ * run->free_items. */
 static enum err pop(const struct step *step)
 {
     const struct kv_op *op = step->op;
@@ -988,9 +1038,10 @@ enum err operation_run(const struct step *step)
     return step->run->is_trial ? delete_named_keys(step) : delete_range(step);
 }
 
-/* Counts `n` keys that a range delete or the end of a lease will delete toward the read limit.
- * Deleting a key takes much longer than reading it.  The read limit of an ordinary entry already
- * allows only about 1,000 keys, so the extra cost is counted only in the higher classes. */
+/* Charges the transaction for deleting `n` keys, in a range delete or at the end of a lease.  A
+ * delete takes much longer than a read, so it uses up more of the limit on how much the transaction
+ * may read.  A NOT_EXPENSIVE transaction is not charged, because its limit is so low that it can
+ * reach only about 1,000 keys anyway. */
 static enum err count_deletes(const struct step *step, uint64_t n)
 {
     enum { WORK_DELETE = 4 * WORK_LOOKUP };

@@ -201,7 +201,9 @@ static enum err with_state(const char *path, const struct creation *creation, st
                                                                 : err_text(err));
 }
 
-/* Replays entries on the state, and moves the start of the new log behind those entries. */
+/* Calls the `replay` callback, which applies later log entries to the state restored from a backup.
+ * Records the last applied entry in `creation->info`, because the new log must begin after that
+ * entry. */
 static enum err replay(void *arg, struct state_store *state)
 {
     struct creation *creation = arg;
@@ -212,7 +214,8 @@ static enum err replay(void *arg, struct state_store *state)
     return err;
 }
 
-/* Creates the folder `creating` with the subfolder `name`, whose path is written to `out`. */
+/* Creates the folder `path`/`name`, and writes its full path to `out`.  `name` is a subfolder of
+ * CREATING_DIRECTORY, such as "creating/log".  That parent is created first if it is missing. */
 static enum err make_folder(const char *path, const char *name, char *out, char *message)
 {
     int code = 0;
@@ -233,8 +236,9 @@ static enum err build(const char *path, struct creation creation, char *message)
         err = make_folder(path, CREATING_DIRECTORY "/state", state, message);
     if (err == OK && creation.snapshot != NULL)
         err = copy_snapshot(state, &creation, message);
-    /* Replay before writing the log and the state's identity, because the replay decides where the
-     * log begins, and which id the cluster gets. */
+    /* A restore may replay backed-up log entries onto the copied state.  Do that first, because
+     * write_log and write_state below depend on it: the new log begins after the last replayed
+     * entry, and the cluster's id is computed from the replayed state. */
     if (err == OK && adopt != NULL && adopt->replay != NULL)
         err = with_state(path, &creation, replay, &creation, message);
     if (err == OK)

@@ -1,6 +1,7 @@
 /* data_directory.c - opens a data directory: creates it if necessary, checks its contents and
- * permissions, and locks it until it is closed.  Under the lock it cleans up after an interrupted
- * creation or snapshot installation.  Files of other programs are left alone. */
+ * permissions, and locks it.  The lock is held until the directory is closed.  Opening also cleans
+ * up after an interrupted creation or snapshot installation, but never touches the files of other
+ * programs. */
 #include "../crash_point.h"
 #include "../files.h"
 #include "../lmdb/copy_on_write.h"
@@ -172,8 +173,8 @@ static void warn_of_other_files(const char *path, const struct contents *found)
 /* Verifies an existing node's files, and finishes a snapshot installation that was interrupted.
  *
  * If the state is damaged, the node starts with an empty state instead, and later fetches a new
- * snapshot.  No installation is finished then, because only the state's applied index could tell
- * whether one is pending. */
+ * snapshot.  In that case the function does not look for an interrupted installation.  Detecting
+ * one needs the state's applied index, which a damaged state cannot supply. */
 static enum err recover(struct data_directory *dir, struct identity *identity, bool has_state,
                         enum startup_check check, char *message)
 {
@@ -184,9 +185,10 @@ static enum err recover(struct data_directory *dir, struct identity *identity, b
         return err;
     if (has_state && startup_check_state(dir->path, check, dir->damage)) {
         char file[ENV_PATH_MAX];
-        /* A node that needs disk space for a snapshot discards its state by renaming the state's
-         * file to DISCARDED_FILE.  Record whether that file exists.  Renaming frees no disk blocks,
-         * so also truncate the file. */
+        /* The state may be missing on purpose.  A node that needs disk space for a snapshot gives
+         * up its state by renaming the state's file to DISCARDED_FILE.  If that file exists, set
+         * `discarded`, so that the loss is not reported as damage.  The renamed file still takes up
+         * disk space, so truncate it. */
         dir->discarded = files_join(file, dir->path, DISCARDED_FILE) == 0 &&
                          (truncate(file, 0) == 0 || access(file, F_OK) == 0);
         return create_empty_state(dir->path, identity, message);
@@ -247,10 +249,12 @@ static enum err ensure_directory(const char *path, struct contents *found, char 
     return err == OK ? read_contents(path, found, message) : err;
 }
 
-/* Makes room for the node to start on a full disk.  If a file system snapshot shares a data file's
- * blocks, even overwriting the file needs free blocks.  The blocks that we preallocated beyond the
- * file's end are not shared, so this function frees them.  It first locks the directory, because a
- * running node would still be using the preallocated blocks. */
+/* Frees some disk blocks, so that the node can start on a full disk.
+ *
+ * If a file system snapshot shares a data file's blocks, each write to the file needs a new block,
+ * even an overwrite.  A full disk has none.  But the blocks that were preallocated beyond the
+ * file's end belong to no snapshot, so this function gives them back to the file system.  It does
+ * that only if it can lock the directory, because a running node still needs those blocks. */
 void data_directory_prepare_start(const char *path)
 {
     static const char *const names[] = { "log/data.mdb", STATE_DIRECTORY "/data.mdb" };
@@ -308,9 +312,8 @@ void data_directory_close(struct data_directory *dir)
     free(dir);
 }
 
-/* The directory counts as unused only if its stored term is 0.  That is safe because a node stores
- * a higher term before it stores any entry or vote, and before it acknowledges anything as a
- * witness. */
+/* A stored term of 0 proves that the directory is unused.  A node always stores a higher term
+ * before it stores an entry or a vote, or acknowledges anything as a witness. */
 enum err data_directory_clear_unused(const char *path, char *message)
 {
     struct meta_put term = { "term", "" };

@@ -153,9 +153,10 @@ static bool remove_world_access(int fd, const struct stat *file, const struct st
 /* ---- Checking who owns the components of the path */
 
 struct path_owners {
-    /* A process that runs as root accesses the data directory as the user `owner.st_uid`.  `owner`
-     * describes the first symbolic link in the path that root does not own.  If there is no such
-     * link, it describes the last component of the path that exists. */
+    /* The file whose owner a root process impersonates when it accesses the data directory.  This
+     * is normally the last component of the path that exists.  But if the path has symbolic links
+     * that root does not own, it is the first such link.  A user's link therefore cannot lead the
+     * process to files that the user may not access. */
     struct stat owner;
     /* These describe the first component of the path that an untrusted user owns in a
      * world-writable directory.  For example, if another user has created /tmp/db in the path

@@ -128,9 +128,10 @@ static bool log_names_a_format(const struct plan *plan)
 
 /* Checks the pages and the identity of the log, and notes any damage in `log_fault`.
  *
- * Call check_state first.  A log that lacks the metadata row `format` could be damaged, or could
- * belong to another program, and `state_fault` decides which.  If the state is intact, the
- * directory is Holdfast's, and the log counts as damaged. */
+ * Call check_state first, because this function needs `state_fault`.  A log without the metadata
+ * row `format` may be damaged, or may belong to another program.  An intact state proves that the
+ * directory is Holdfast's, so the log then counts as damaged.  Without an intact state, the
+ * function returns ERR_FOREIGN for such a log. */
 static enum err check_log(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
@@ -399,9 +400,9 @@ static void append(struct plan *plan, struct slice record)
 {
     struct log_entry entry = { .record = record };
     const struct log_job job = { .first = next_index(plan), .n = 1, .entries = &entry };
-    /* next_index uses `n_rows` as the number of entries, but log_rows_append counts LMDB values in
-     * it.  The two agree because each call stores one entry, and `false` keeps that entry from
-     * being split into several values. */
+    /* log_rows_append adds the number of LMDB values that it writes to `n_rows`, and next_index
+     * takes `n_rows` for the number of entries.  So each entry must be exactly one value: append
+     * one entry at a time, and pass `false` so that the entry is not split. */
     log_rows_append(plan->txn, plan->entries, &plan->n_rows, &job, false);
 }
 
@@ -521,12 +522,15 @@ static enum err replace_state(const struct plan *plan, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
 }
 
-/* Deletes `row` from the state's `meta` table.
+/* Deletes `row` from the state's `meta` table, and stores the data's origin there in the same
+ * transaction.
  *
- * The same transaction stores the data's origin: the id of the first cluster, before any restore or
- * recovery.  The caller deletes the row `cluster`, which may be the state's only record of that id.
- * Storing the origin is safe even if the recovery crashes and the node stays in its old cluster,
- * because the old and the recovered cluster have the same origin. */
+ * The origin is the id of the first cluster, before any restore or recovery.  If `row` is
+ * "cluster", it may be the state's only record of that id, and deleting the row would lose the
+ * origin.
+ *
+ * The old and the recovered cluster have the same origin.  So the stored origin is right even if
+ * the recovery crashes later, and the node stays in its old cluster. */
 static enum err delete_state_row(const struct plan *plan, const char *row, char *message)
 {
     char full[ENV_PATH_MAX];

@@ -147,9 +147,9 @@ enum err identity_check_state(const char *path, const struct identity *identity,
     char incarnation[INCARNATION_TEXT];
     meta_incarnation_text(identity->incarnation, incarnation);
     meta_of_cluster(identity->cluster, &cluster);
-    /* The state's row `cluster` may be absent, because `holdfast recover` deletes it.  meta_read
-     * leaves an absent row unchanged, so preset the row to the log's cluster id.  An absent row
-     * then passes the comparison below. */
+    /* The state may have no row `cluster`, because `holdfast recover` deletes it.  That must not
+     * count as a mismatch below.  So fill the array element with the log's cluster id first.
+     * meta_read overwrites the element only if the row exists. */
     state[CLUSTER_ROW] = cluster;
     enum err err = meta_read(path, "state", state, N_ROWS, message);
     if (err == OK && state[FORMAT_ROW].text[0] == '\0')

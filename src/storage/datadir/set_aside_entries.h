@@ -10,12 +10,12 @@
 struct data_directory;
 struct set_aside;
 
-/* Durably copies the log entries after `aside->after` to a new log in a subfolder of `dir`, so that
- * installing a snapshot does not destroy them.  `env` is the node's log, and `entries` is its
- * database of entries.  A repeated call replaces the copy.
+/* Saves the log entries that installing a snapshot is about to erase.  The entries that follow the
+ * position `aside->after` are copied durably to a new log, in a subfolder of `dir`.  A repeated
+ * call replaces the copy.  `env` is the node's log, and `entries` is its database of entries.
  *
- * If `aside->what` is SET_ASIDE_STATE, the node's old state is kept too: swap_in moves it into that
- * subfolder when it installs the snapshot. */
+ * This function copies only entries, even if `aside->what` is SET_ASIDE_STATE.  In that case the
+ * old state is moved into the same subfolder later, when swap_in installs the snapshot. */
 MUST_CHECK enum err set_aside_entries(const struct data_directory *dir, MDB_env *env,
                                       MDB_dbi entries, const struct set_aside *aside,
                                       char *message);

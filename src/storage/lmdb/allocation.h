@@ -46,8 +46,8 @@ struct allocation {
     /* The size, in bytes, to which the event loop wants store_space.allocated_bytes to grow.  0 if
      * no request is waiting. */
     atomic_uint_fast64_t requested_bytes;
-    /* `requested_bytes` minus the size of the pages in use.  If the store keeps its spare disk
-     * blocks in a separate file (ballast.h), that file must hold this many bytes. */
+    /* The part of `requested_bytes` that the pages in use do not cover.  On a copy-on-write file
+     * system, the store reserves this many bytes in a separate file (ballast.h). */
     atomic_uint_fast64_t requested_spare_bytes;
     /* After the file system has refused an allocation, store_space.was_refused stays true until
      * this time. */
@@ -65,8 +65,9 @@ void allocation_start(struct allocation *allocation, MDB_env *env);
  * when the data file is about to be replaced. */
 void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
 
-/* Returns the amount by which the file grows at a time.  The store also keeps a reserve of this
- * size, which it leaves out of the space that it reports to the node. */
+/* Returns the amount by which the file grows at a time.  The store also reserves this many bytes
+ * for transactions that free space.  That reserve is not included in the space that the store
+ * reports to the node. */
 uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env);
 
 /* Tries to allocate disk blocks for the first `bytes` of the data file, leaving at least

@@ -135,9 +135,10 @@ uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
             if (code == 0)
                 made += piece_bytes;
         }
-        /* If the disk filled up before the new file reached `target`, the file has taken the last
-         * free space.  Shrinking is meant to leave some space free, so try again with one piece
-         * less than what fitted. */
+        /* Truncating failed, so the ballast was removed and is being rebuilt at the size `target`.
+         * If the disk filled up during the rebuild, no space is free now, although the caller
+         * wanted to free some.  So lower `target` to one piece less than what fitted, and try
+         * again. */
         if (code != 0)
             target = excess(made, piece_bytes);
         if (made == 0)

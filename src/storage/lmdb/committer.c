@@ -137,9 +137,8 @@ static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struc
 
 /* Commits `txn`, or marks it as failed if the file cannot get the disk blocks that it needs.
  *
- * `used` is the result of the committer_build_fn: the total size of the pages in use after `txn`.
- * The special value 0 lets `txn` use the reserve of blocks that is kept for transactions that free
- * space. */
+ * Some blocks are reserved for transactions that free space.  Pass 0 as `used` to let `txn` use
+ * that reserve.  Otherwise `used` is the total size of the pages in use after `txn`. */
 static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn, uint64_t used,
                               enum attempt attempt, struct effect *effect)
 {
@@ -153,12 +152,14 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     uint64_t disk_left_bytes = attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0;
     uint64_t owned = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);
     bool grows = end > (info.me_last_pgno + 1) * page;
-    /* The last `tail` bytes of the `owned` bytes are reserved for transactions that free space.
-     * Any other transaction that grows the file must stop short of that reserve.
+    /* The file has disk blocks up to `owned`.  The last `tail` bytes of those are a reserve for
+     * transactions that free space (`used` == 0).  Any other transaction is refused if it needs the
+     * reserve.
      *
-     * The file may already reach into the reserve, after a transaction that freed space.  Comparing
-     * `end` would then refuse even a transaction that only reuses free pages.  So if the file does
-     * not grow, compare `used`, the size of the pages in use. */
+     * A transaction that grows the file is judged by `end`, the file's new end.  A transaction that
+     * only reuses free pages is judged by `used`, the size of the pages in use.  Judging it by
+     * `end` would be wrong, because an earlier transaction may already have grown the file into the
+     * reserve. */
     uint64_t occupied = grows ? end : used;
     bool may_take_tail = used == 0;
     bool takes_tail = occupied + tail > owned;
@@ -169,15 +170,16 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     *effect = measure(committer, txn->txn);
     if (!begin_write(committer, txn, effect))
         return;
-    /* Lengthen the file before the commit, in two cases.
+    /* Extend the file before the commit, in two cases:
      *
-     * If the transaction grows the file, allocation_lengthen does so in one large step, because an
-     * fdatasync is slower whenever the length has changed.
+     * The transaction needs more pages (`grows`).  An fdatasync is slower whenever the file's
+     * length has changed, so extend the file in one large step instead of a little with each
+     * commit.
      *
-     * With ATTEMPT_FREE_LATER, the file could otherwise look truncated.  LMDB never writes a page
-     * that the transaction has both added and freed, so the file may end before such a page.
-     * lmdb_check_length accepts a missing page only if it is in LMDB's free list, and this attempt
-     * keeps the freed pages out of that list. */
+     * The attempt is ATTEMPT_FREE_LATER, which keeps freed pages out of LMDB's free list.  If a
+     * transaction adds a page at the end of the file and frees it again, LMDB never writes that
+     * page, and the file stays too short to contain it.  lmdb_check_length would then report a
+     * truncated file, because it tolerates a missing page only if the page is in the free list. */
     if (grows || attempt == ATTEMPT_FREE_LATER)
         allocation_lengthen(&committer->allocation, env, end);
     size_t unlisted_before = committer->n_unlisted;
@@ -195,9 +197,9 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
 /* Returns true if LMDB has certainly not called fdatasync since paced_flush_count returned
  * `count_before`.
  *
- * The count comes from our own wrapper of fdatasync.  A count of 0 proves nothing, because LMDB
- * might be bypassing the wrapper.  In that case, this function makes LMDB call fdatasync, and
- * checks that the call is counted. */
+ * paced_flush_count counts the calls that go through our own wrapper of fdatasync.  If the count is
+ * still 0, either LMDB has made no call, or its calls bypass the wrapper.  To tell which, this
+ * function forces a sync, and checks that the count goes up. */
 static bool no_fdatasync_has_begun(MDB_env *env, uint64_t count_before)
 {
     if (paced_flush_count() != count_before)
@@ -278,16 +280,17 @@ static size_t pages_to_list(const struct committer *committer)
     return MIN(committer->n_unlisted, lmdb_page_bytes(committer->env) / 2 / sizeof(size_t));
 }
 
-/* Builds a transaction that changes no data, but moves free pages to LMDB's free list (a
- * committer_build_fn).  The function takes some pages from `committer->unlisted`, and tells LMDB
- * that this transaction has freed them.  The commit then puts those pages on the free list. */
+/* A committer_build_fn for a transaction that changes no data.  `committer->unlisted` holds pages
+ * that are free, but not yet on LMDB's free list.  This function tells LMDB that the transaction
+ * has freed some of those pages, so that the commit adds them to the list. */
 static uint64_t build_release(void *arg, struct lmdb_txn *txn, enum attempt attempt)
 {
     const struct committer *committer = arg;
     struct slice unused = slice_text("-");
     (void)attempt;
     MDB_dbi root = lmdb_txn_database(txn, NULL, 0);
-    /* LMDB skips a commit that has touched no page, so a row is written and deleted again. */
+    /* This transaction must really commit, or the pages would not reach the free list.  LMDB skips
+     * the commit if no page was changed, so write a dummy row and delete it again. */
     lmdb_txn_put(txn, root, unused, unused);
     lmdb_txn_delete(txn, root, unused);
     for (size_t i = pages_to_list(committer); txn->code == 0 && i > 0; i--)

@@ -47,10 +47,10 @@ struct committer {
 
 /* A callback that makes a transaction's changes in `txn`.  It is called again for each retry.
  *
- * The file keeps some space in reserve, so that a full store can still free space.  An ordinary
- * transaction must leave that reserve alone.  Its callback returns the total size of the pages in
- * use after the changes, from which the committer checks that the reserve remains.  To let the
- * transaction use the reserve, return 0. */
+ * The file keeps some space in reserve for transactions that free space, so that they work even in
+ * a full store.  Return 0 to let this transaction use the reserve.  Otherwise return the total size
+ * of the pages in use after the changes.  The committer needs that size to check that the
+ * transaction stays out of the reserve. */
 typedef uint64_t committer_build_fn(void *arg, struct lmdb_txn *txn, enum attempt attempt);
 
 /* Attaches the committer to `env`.  `used_bytes` is the size of the pages in use in `env`.

@@ -29,9 +29,8 @@
 #include <unistd.h>
 
 enum {
-    /* On a copy-on-write file system, even a delete needs new disk blocks.  The ballast file keeps
-     * this much space in reserve, so that deletes still work on a full disk.  This amount is added
-     * to `step_bytes` to give the ballast's minimum size. */
+    /* On a copy-on-write file system, even a delete needs new disk blocks.  The minimum size of the
+     * ballast file includes this many bytes for deletes, so that they still work on a full disk. */
     BALLAST_FOR_DELETES_BYTES = DISK_RESERVE_BYTES / 4,
     RETRY_MS = 1000, /* The pause before asking again for blocks that the file system refused. */
 };
@@ -145,9 +144,9 @@ static void resize_ballast(struct copy_on_write *blocks, MDB_env *env)
 
 /* ---- the free pages of the data file */
 
-/* Returns free pages to the file system by punching holes in the data file, except for pages that a
- * reader can still see.  It then calls syncfs, because the free space that btrfs reports would
- * otherwise lag by up to half a minute. */
+/* Punches holes in the data file, so that the file system gets the blocks of free pages back.
+ * Skips the pages that a reader can still see.  Then calls syncfs, because btrfs would otherwise
+ * take up to half a minute to report the freed space. */
 static void return_free_pages(struct copy_on_write *blocks, MDB_env *env)
 {
     int fd = lmdb_fd(env);
@@ -167,12 +166,11 @@ static void return_free_pages(struct copy_on_write *blocks, MDB_env *env)
 static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
     enum {
-        /* On a disk with ample space, the threshold is 1/4 of the free space beyond
-         * DISK_RESERVE_BYTES. */
+        /* On a disk with ample space, `bytes` must exceed 1/4 of the free space.
+         * DISK_RESERVE_BYTES is subtracted from the free space first. */
         AMPLE_DISK_DIVISOR = 4,
         SHORT_DISK_DIVISOR =
-            /* On a nearly full disk, `bytes` need only exceed 1/16 of the free space, or 1 MiB if
-             * that is less. */
+            /* On a nearly full disk, the threshold is 1/16 of the free space, but at most 1 MiB. */
         16,
     };
     uint64_t free_bytes = assumed_free_bytes(unclaimed_bytes(env));
@@ -187,10 +185,10 @@ static void return_free_pages_if_due(struct copy_on_write *blocks, MDB_env *env)
         return_free_pages(blocks, env);
 }
 
-/* If this function returns true, the caller makes an extra commit, because LMDB releases freed
- * pages only after a further commit.  But the extra commit frees a few pages of its own.  On a full
- * disk even those few are worth returning to the file system, so the commits would never end.  To
- * prevent that, small amounts (below header_margin) do not count. */
+/* Amounts below header_margin are ignored, to avoid an endless series of commits.  When this
+ * function returns true, the caller makes an extra commit, so that LMDB releases the freed pages.
+ * That commit frees a few pages of its own.  On a full disk, is_worth_returning would accept even
+ * those few, and so each extra commit would cause another. */
 bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env *env)
 {
     return blocks->unreturned_bytes >= header_margin(blocks) &&
@@ -211,8 +209,9 @@ void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t st
     blocks->least_bytes = step_bytes + (is_small ? step_bytes : BALLAST_FOR_DELETES_BYTES);
     blocks->wanted_bytes = ballast_bytes(path) + beyond_length;
     blocks->regrow_ms = 0;
-    /* It is not known yet which pages are free.  So assume that the whole file may consist of free
-     * pages whose blocks can be returned to the file system. */
+    /* `unreturned_bytes` decides when to look for free pages and return their blocks to the file
+     * system.  We do not know yet how many pages are free, so start with the upper bound: the whole
+     * file. */
     blocks->unreturned_bytes = file.block_bytes;
     blocks->returned_before = 0;
     resize_ballast(blocks, env);
@@ -254,9 +253,9 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
 {
     bool has_failed = code != 0;
     note_refusal(blocks, code);
-    /* return_free_pages punches holes in the data file where pages are free.  The failed write may
-     * have filled some of those holes again.  Reset `returned_before`, or return_free_pages would
-     * assume that the holes still exist, and do nothing. */
+    /* return_free_pages punches holes in the data file where pages are free.  It remembers its
+     * progress in `returned_before`, and does nothing until more pages are free.  But the failed
+     * write may have filled some of the holes again, so make it start over. */
     if (has_failed)
         blocks->returned_before = 0;
     return_free_pages(blocks, env);
@@ -286,12 +285,12 @@ void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_
     blocks->unreturned_bytes += freed_bytes;
     return_free_pages_if_due(blocks, env);
 
-    /* The ballast is a filler file that reserves disk space.  If it kept its size while the data
-     * grows, the free space would fall below DISK_RESERVE_BYTES.  So on a nearly full disk, shrink
-     * the ballast by up to `grown_bytes`.
+    /* The commit has taken `grown_bytes` from the disk's free space.  On a nearly full disk, give
+     * up to that much back by shrinking the ballast, a filler file that reserves disk space.
      *
-     * Aim for DATA_FILE_STEP_BYTES of free space beyond the reserve.  The log and the state share
-     * the disk, and the other store needs that much for its next allocation. */
+     * The goal is to keep DISK_RESERVE_BYTES free, plus DATA_FILE_STEP_BYTES.  The log's file and
+     * the state's file share the disk, and the extra step leaves room for the other file's next
+     * allocation. */
     uint64_t free_bytes = assumed_free_bytes(disk_free_bytes(env));
     uint64_t deficit = excess(DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES, free_bytes);
     blocks->wanted_bytes = excess(blocks->wanted_bytes, MIN(grown_bytes, deficit));
@@ -306,10 +305,10 @@ bool copy_on_write_wait_for_lock_page(const char *file)
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
     const char *path = dirname(copy);
-    /* The ballast is a file that only reserves disk space.  It may not exist yet, because this
-     * fault can be the first sign that the file system copies on write.  Create the ballast even if
-     * it has to stay empty.  When the store is next opened, it sees the file, and knows that it is
-     * on such a file system. */
+    /* The ballast, a file that only reserves disk space, may not exist yet.  The SIGBUS that
+     * brought us here can be the first sign that the file system copies on write.  Create the
+     * ballast even if the disk is too full to fill it, because its existence tells the store at the
+     * next start that the file system copies on write. */
     int code = ballast_create(path);
     if (code != 0 && !lmdb_is_disk_full(code))
         return false;

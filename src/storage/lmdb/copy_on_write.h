@@ -56,11 +56,12 @@ struct copy_on_write {
 };
 
 /* Sets up the ballast, a separate file that reserves disk space, and creates that file if it is
- * missing.  Blocks that are preallocated beyond the end of the data file guarantee nothing on this
- * file system.  So the function frees them, and grows the ballast by the same amount.
+ * missing.  The data file may have blocks preallocated beyond its end.  A copy-on-write file system
+ * does not guarantee that writes can use them, so the function frees those blocks and grows the
+ * ballast by the same amount.
  *
- * Pass true for `is_small` on a witness (a voter without data).  The ballast then reserves no space
- * for applying deletes. */
+ * The ballast normally includes enough space to delete keys on a full disk.  `is_small` leaves that
+ * space out.  Set it on a witness, a voter that stores no keys. */
 void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
                          bool is_small);
 
@@ -69,14 +70,18 @@ void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t st
 bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes);
 
 /* Reserves free disk space for a write of `bytes`, and returns false if the disk has too little.
- * The log store and the state store share the disk, so each leaves the other's reservation alone.
- * The reservation lasts until this thread calls copy_on_write_end_write. */
+ * The log store and the state store share the disk, so space that one of them has reserved does not
+ * count as free for the other.  The reservation lasts until this thread calls
+ * copy_on_write_end_write. */
 bool copy_on_write_begin_write(const struct copy_on_write *blocks, MDB_env *env, uint64_t bytes);
 /* Releases the disk space that this thread reserved with copy_on_write_begin_write, if any. */
 void copy_on_write_end_write(void);
 
-/* Releases disk blocks for a write of `bytes`, and returns true if the write should be tried again.
- * `code` is the errno with which the write failed, or 0 if copy_on_write_begin_write refused it. */
+/* Call when a write of `bytes` lacks disk space.  Frees space by returning LMDB's free pages to the
+ * file system and, if necessary, by shrinking the ballast (the file that holds spare disk space).
+ * Returns true if the caller should try the write again.
+ *
+ * `code` is the errno of the failed write, or 0 if copy_on_write_begin_write refused the write. */
 bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64_t bytes, int code);
 
 /* Call after each commit.  `grown_bytes` is how much the pages in use have grown, and `freed_bytes`

@@ -21,7 +21,8 @@ static int allocate(int fd, uint64_t from, uint64_t to)
 {
     if (fallocate(fd, FALLOC_FL_KEEP_SIZE, (off_t)from, (off_t)(to - from)) == 0)
         return 0;
-    /* Returning 0 would claim that the blocks exist.  ENOSPC makes the caller retry later. */
+    /* A signal has interrupted fallocate, so the blocks may be missing.  Report ENOSPC, so that the
+     * caller tries again later. */
     if (errno == EINTR)
         return ENOSPC;
     return lmdb_is_disk_full(errno) ? errno : 0;
@@ -62,9 +63,9 @@ void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, u
         blocks->owned_bytes = end;
 }
 
-/* Returns true if the file has fewer blocks than we have preallocated, which means that fallocate
- * has no effect here.  That is harmless on a file system without a size limit, such as ramfs, which
- * is never full.  So the result is false if the file system reports a total size of 0. */
+/* Returns true if fallocate has no effect on this file system: the file has fewer blocks than we
+ * have preallocated.  A file system without a size limit, such as ramfs, is never full and needs no
+ * preallocation.  It reports a total size of 0, and the function returns false for it. */
 bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env)
 {
     struct data_file file = data_file_of(env);

@@ -22,8 +22,9 @@ enum { LMDB_TRUNCATED = -30700 };
 /* Translates a code of LMDB, which may also be an errno, into an `enum err`. */
 enum err lmdb_err(int code);
 bool lmdb_is_disk_full(int code);
-/* Returns which resource had run out when lmdb_err last returned ERR_NO_SPACE on this thread.  It
- * examines the file system of `path`, so call it before removing any files there. */
+/* Returns which resource had run out when lmdb_err last returned ERR_NO_SPACE on this thread.  The
+ * function looks at the free blocks and inodes that the file system of `path` has now.  So call it
+ * before removing any files there, which could change the answer. */
 enum shortage lmdb_shortage(const char *path);
 
 /* Formats `message`, which has STORAGE_MESSAGE_MAX bytes, and returns `err`. */

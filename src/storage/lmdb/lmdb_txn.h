@@ -24,16 +24,18 @@ struct lmdb_txn {
     /* True once mdb_txn_commit has been called.  If this is set, an error in `code` comes from the
      * commit itself, and not from an earlier put or delete. */
     bool committing;
-    /* The caller sets this if it adds rows in ascending order.  table_put then tries MDB_APPEND in
-     * every table, and not only in TABLE_REVISIONS. */
+    /* The caller sets this if it adds rows in ascending order of keys.  table_put then tries LMDB's
+     * faster MDB_APPEND in every table.  Without this flag, table_put tries MDB_APPEND only in
+     * TABLE_REVISIONS, where new rows normally go at the end. */
     bool appends;
     /* The cursor of each database, indexed by its handle, or NULL before its first use.  LMDB
      * closes them when the transaction ends. */
     MDB_cursor *cursors[LMDB_RESERVED_HANDLES + ENV_DBS_MAX];
     /* parts.c, which cuts large values into parts, keeps its state for one transaction here. */
     struct {
-        /* The id of the last large value that this transaction has deleted from the history of old
-         * versions, or 0 if there is none. */
+        /* The id of the last large value that this transaction has deleted from TABLE_REVISIONS, or
+         * 0 if there is none.  parts_find_stranded uses it to find the values that remain between
+         * two deleted ones. */
         uint64_t last_deleted;
         /* The bytes in use in the last leaf page of the database `parts`, or 0 if that is not
          * known. */

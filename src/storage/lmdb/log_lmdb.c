@@ -327,9 +327,9 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
-    /* The file keeps some spare pages so that a node with a full log can still vote and compact.
-     * Returning 0 lets the transaction use those pages.  A transaction that appends entries must
-     * not use them, so it returns the size of the pages in use. */
+    /* The file keeps spare pages, so that a node with a full log can still vote and compact.  New
+     * entries must not take those pages.  So if the group has entries, return the bytes in use, and
+     * the committer checks that the spare pages remain.  Returning 0 skips that check. */
     return group->entries > 0 ? group->used : 0;
 }
 

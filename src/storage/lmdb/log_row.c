@@ -293,9 +293,10 @@ static uint32_t cut(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_
     struct blob *kept = blob_copy(row.records);
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
-    /* Number the new row's parts so that no gap arises between them and the row that stays next to
-     * them in the log (log_row.h).  For example, if the old row had the parts 10..12, and the new
-     * row needs two parts:
+    /* The parts in the log must stay numbered without gaps (log_row.h), but the new row may have
+     * fewer parts than the old one.  If the row keeps its end, its numbers must lead up to the next
+     * row's.  If it keeps its beginning, they must follow the previous row's.  For example, if the
+     * old row had the parts 10..12, and the new row needs two parts:
      *
      *   `keeps_end` is true     the new parts are 11..12, and `next` is 13
      *   `keeps_end` is false    the new parts are 10..11, and `next` is 12 */

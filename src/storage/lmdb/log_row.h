@@ -95,10 +95,9 @@ void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last);
  * sequence number to pass as `*number` to the next log_rows_append. */
 uint32_t log_rows_truncate(struct lmdb_txn *txn, MDB_dbi dbi, raft_index first, raft_index last);
 
-/* Finds the indexes of the log's first and last entry.  The log's LMDB values are numbered
- * consecutively, and *next_number receives the next unused number, which log_rows_append needs.
- * Returns 0 or LMDB's error code: MDB_NOTFOUND if the log is empty, and MDB_CORRUPTED if a row is
- * missing. */
+/* Finds the indexes of the log's first and last entry.  Also sets *next_number to the sequence
+ * number to pass to the next log_rows_append.  Returns 0 or LMDB's error code: MDB_NOTFOUND if the
+ * log is empty, and MDB_CORRUPTED if some of the log's rows are missing. */
 int log_rows_bounds(MDB_cursor *cursor, raft_index *first, raft_index *last, uint32_t *next_number);
 
 #endif

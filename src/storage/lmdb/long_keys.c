@@ -259,12 +259,14 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
     }
 }
 
-/* Call after the record with the id `deleted` was removed from the database `parts`.  If only a few
- * records lie between the resulting gap and another gap, moves those records to the end of the
- * database, so that LMDB can free their pages.
+/* Helps LMDB to free pages of the database `parts`.  Call after deleting the record with the id
+ * `deleted` from that database.
  *
- * The move is needed because new records always go to the end, and never fill a gap.  Without it,
- * deleting every second record would free no page. */
+ * New records always go to the end of the database, and never reuse the space of deleted ones.  So
+ * if every second record were deleted, all pages would stay in use, half empty.  To prevent that,
+ * this function looks at the records between `deleted` and the record that this transaction deleted
+ * before it.  If there are only a few, it moves them to the end, so that their page can become
+ * empty. */
 static void close_gap(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned char *deleted)
 {
     unsigned char ids[PARTS_STRANDED_MAX][PARTS_ID_SIZE];
@@ -593,10 +595,11 @@ static bool check_leaf(struct long_keys_check *check, struct slice key, struct s
 
 /* Decodes the large value in `check->parts.record` into `out`.  Returns false if it is malformed.
  *
- * A large value is stored in the database `parts`, and its key's row holds only the value's id.
- * long_keys_check_row adds the checksum of each such row to `check->balance`.  This function works
- * out from the value what that row must look like, and subtracts the row's checksum.  The two
- * cancel out if each large value has exactly one row that points to it. */
+ * Also helps to check that exactly one row points to each large value.  The value is stored in the
+ * database `parts`, and the row of its key holds only the value's id.  long_keys_check_row adds the
+ * checksum of every such row to `check->balance`.  This function subtracts the checksum of the row
+ * that should point to this value.  A missing or extra row therefore leaves a balance other than
+ * 0. */
 static bool check_record(struct long_keys_check *check, struct table_row *out)
 {
     struct path path;

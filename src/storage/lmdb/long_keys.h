@@ -5,11 +5,12 @@
  * are ordered bytewise.  `dbis` is the array of the environment's STATE_DATABASES handles.  A
  * function that returns int returns 0 or LMDB's error code.
  *
- * The results point into LMDB's map, and stay valid until the transaction ends.  The exception is a
- * large value.  It is stored in parts (parts.h), and its row in the table holds only an id that
- * refers to the parts.  A read joins the parts and returns a copy.  If the parts are damaged, the
- * read may return the id in place of the value.  The caller notices that when value_load verifies
- * the value's checksum. */
+ * A read normally returns pointers into LMDB's map, which stay valid until the transaction ends.
+ * But a large value is stored in parts (parts.h), so a read joins them and returns a copy.
+ *
+ * The table's row for a large value holds only the id of the parts.  If the parts are damaged, a
+ * read may succeed and return that id as if it were the value.  The damage is then caught by
+ * value_load, which verifies the value's checksum. */
 #ifndef STORAGE_LMDB_LONG_KEYS_H
 #define STORAGE_LMDB_LONG_KEYS_H
 
@@ -61,9 +62,10 @@ struct table_cursor {
      * may still use the previous row after a step, so the cursor keeps the last two buffers, newest
      * first.  Each may be NULL. */
     struct blob *copies[2];
-    /* An LMDB cursor for reading the parts of large values, which the caller may supply after
-     * opening this cursor.  It keeps its position from one value to the next, which saves a search.
-     * If NULL, each large value is read with a new LMDB cursor. */
+    /* Optional: a reader for the parts of large values.  table_cursor_open sets this field to NULL,
+     * and the caller may set it afterwards.  The reader keeps its position in LMDB from one large
+     * value to the next, which saves a search.  With NULL, each large value needs a new LMDB
+     * cursor. */
     struct parts_reader *parts;
 
     /* The remaining fields are private to long_keys.c. */
@@ -112,9 +114,10 @@ int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint
 /* ---- Verifying the rows of a file that cannot be trusted */
 
 struct long_keys_check {
-    /* Detects broken references.  The rows of long keys and large values refer to other rows by id.
-     * For each reference, the check adds a number derived from the id.  When it meets the rows with
-     * that id, it subtracts the same number.  In an intact file, the sum ends at 0. */
+    /* A sum that detects broken references.  Some rows hold an id that points to other rows: to the
+     * rest of a long key, or to the parts of a large value.  The check adds a number for each id
+     * that a row points to, and subtracts the same number when it finds the rows that have this id.
+     * In an intact file, the sum ends at 0. */
     uint64_t balance;
     struct parts_joiner parts;
     unsigned char last_id[KEY_PREFIX_ID_SIZE];

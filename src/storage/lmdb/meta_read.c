@@ -65,10 +65,11 @@ static void note_damaged(struct meta_scan *scan, struct slice key)
 }
 
 /* Verifies the checksum of each row in the LMDB database `meta`, and counts the results in *scan.
- * Returns false if a row is missing or out of order.
+ * Returns false if the rows are out of order, or if their number differs from LMDB's own count.
  *
- * If `has_parts` is set, a row may hold only a reference to a large value in the database "parts".
- * That row is accepted here, because the large value is verified whenever it is read. */
+ * Set `has_parts` if large values are stored in the database "parts".  The row of such a value
+ * holds just an id, with no checksum, and does not count as damaged.  The value itself is verified
+ * whenever it is read. */
 static bool scan_rows(MDB_txn *txn, MDB_dbi meta, bool has_parts, struct meta_scan *scan)
 {
     MDB_cursor *cursor;

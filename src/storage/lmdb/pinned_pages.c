@@ -18,12 +18,12 @@
 
 /* The state of a search for the oldest read transaction. */
 struct readers {
-    /* If not NULL, the search ignores the read transactions that the event loop has in this LMDB
-     * environment. */
+    /* Set this to the LMDB environment to leave out the short read transactions of this node's own
+     * event loop.  If it is NULL, every read transaction counts. */
     MDB_env *env;
     size_t oldest; /* The id of the oldest read transaction found so far, or 0 if none was found. */
-    /* The process that holds the transaction `oldest`.  This is the id under which the process
-     * appears in LMDB's reader table, not its real pid. */
+    /* Identifies the process that holds the transaction `oldest`.  The number comes from LMDB's
+     * reader table, and need not be a pid (see reader_own_id). */
     long oldest_id;
 };
 
@@ -76,8 +76,9 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out)
 {
-    /* Setting `env` makes the search ignore the event loop's own read transaction.  That read ends
-     * within this loop iteration, so it does not count as pinning pages. */
+    /* Find the oldest read transaction, apart from the event loop's own.  The loop's read ends
+     * within this iteration, so it does not count as pinning pages.  Setting `readers.env` tells
+     * note_reader to skip that read. */
     struct readers readers = { .env = env };
     reader_table_visit(env, note_reader, &readers);
     if (readers.oldest != pinned->oldest) {
@@ -90,8 +91,8 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
         pinned->logged = false;
     }
     /* LMDB cannot reuse the pages that were freed since the oldest read transaction began.
-     * `pinned->pages` is a running total of those pages, so add only the pages freed since the last
-     * call. */
+     * `pinned->pages` already includes those that earlier calls found.  `pinned->counted` remembers
+     * where the last count stopped, so no page is added twice. */
     if (readers.oldest != 0) {
         pinned->pages += lmdb_count_freed(loop_reader_begin(env), &pinned->counted);
         loop_reader_end(env);

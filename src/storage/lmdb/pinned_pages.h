@@ -18,9 +18,9 @@ struct pinned_pages {
      * the id of the last write transaction included in that count. */
     size_t counted;
     uint64_t pages;
-    /* Caches the pid of the last process, other than ours, that was found pinning pages.
-     * `pinning_id` is that process's id in LMDB's reader table.  `pinning_pid` is its pid, or 0 if
-     * it runs in another container. */
+    /* LMDB's reader table lists a process by an id that need not be its pid.  These fields cache
+     * the last translation, made for another process that was pinning pages.  `pinning_id` is the
+     * id in the table.  `pinning_pid` is the pid, or 0 if the process runs in another container. */
     long pinning_id, pinning_pid;
     /* True once we have warned that a process in another container holds a read transaction open,
      * which keeps free pages from being reused. */

@@ -12,9 +12,11 @@
 
 #include <lmdb.h>
 
-/* Loads pages of the state into the page cache before they are read.  The event loop fills in
- * `store` and `wake`, and a helper thread then loads the pages for it.  Any other thread leaves the
- * struct zeroed, and prefetch_row then calls posix_fadvise on that thread. */
+/* Loads pages of the state into the page cache before they are read.
+ *
+ * The event loop's prefetcher has `store` and `wake` set, and loads the pages on a helper thread.
+ * Other threads use a zeroed prefetcher, which has no helper thread.  prefetch_row then only asks
+ * the kernel to read ahead (posix_fadvise). */
 struct prefetcher {
     /* The store whose counters `pages_requested` and `pages_fetched` this prefetcher updates. */
     struct state_store *store;

@@ -266,10 +266,9 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
     raft_index last = log_key_index(slice_of_val(key));
     struct readonly_entry entry = { last, slice_of_val(value), ERR_CORRUPT, { 0 } };
     struct log_row row;
-    /* Skip the rest of a malformed row, so that the row is reported only once.  A row may span
-     * several LMDB values, and this callback runs for each of them.  All of those values have the
-     * same `last`, the index of the row's last entry.  Reporting a malformed row sets
-     * `visit->first` to `last` + 1. */
+    /* A row may span several LMDB values, which all have the same `last`.  This callback runs for
+     * each value, but must report a malformed row only once.  So the error path below moves
+     * `visit->first` past the row, and this test skips the row's remaining values. */
     if (last != 0 && last < visit->first)
         return true;
     if (visit->joiner.missing == 0)

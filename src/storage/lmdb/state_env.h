@@ -20,8 +20,8 @@ struct state_env {
     uint64_t used_bytes;
     /* True while the state is too large to stay in the page cache.  readahead_adjust sets it. */
     atomic_bool exceeds_memory;
-    /* The address of LMDB's map.  It is NULL until `exceeds_memory` is first set, or if it cannot
-     * be found. */
+    /* The address of LMDB's memory map, or NULL if the address is unknown.  readahead_adjust tries
+     * to find the address whenever it changes `exceeds_memory`. */
     void *_Atomic map;
 };
 

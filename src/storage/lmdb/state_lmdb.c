@@ -46,10 +46,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-/* The size from which a transaction counts as large.  If a transaction writes this much, it is
- * flushed to disk in small steps, so that it does not delay writes to the Raft log.  If a
- * transaction shrinks the state by this much, the freed pages are made reusable right away, before
- * a long read can start and pin them. */
+/* The threshold for two special treatments of a transaction:
+ *   - If it writes this much, it is flushed to disk in small steps.  One large flush would
+ *     delay the writes to the Raft log.
+ *   - If it shrinks the state by this much, the freed pages are made reusable at once.
+ *     Otherwise a long read could begin first, and keep LMDB from reusing them until it ends. */
 enum { LARGE_FLUSH_BYTES = 1024 * 1024 };
 
 struct install {
@@ -163,15 +164,17 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
     uint64_t lmdb_own_bytes = lmdb_txn_used_bytes(txn, NULL, 0);
     flush->revisions_bytes = lmdb_txn_used_bytes(txn, appended, 2) - lmdb_own_bytes;
-    /* Flush a large commit in small steps, so that it does not delay writes to the Raft log.  LMDB
-     * changes a page by writing a copy and freeing the original.  So the commit writes about
-     * `freed` bytes, plus the growth of the pages in use. */
+    /* A large commit could delay writes to the Raft log, so it is flushed in small steps.  To tell
+     * whether this commit is large, estimate how much it writes.  LMDB changes a page by writing a
+     * copy and freeing the original, so the changed pages take about `freed` bytes.  The new pages
+     * take `used` minus `used_before`. */
     uint64_t freed = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
     crash_point("state: before commit");
-    /* The end of the file is reserved for transactions that free space.  If this transaction has
-     * not increased the pages in use, return 0, which lets it use that reserve.  Otherwise return
-     * the size of the pages in use (see committer_build_fn). */
+    /* The committer keeps some space in reserve, so that a full store can still delete data.  If
+     * this transaction has made the data grow, return the data's new size, so that the committer
+     * checks that the reserve remains.  Otherwise return 0, which lets the transaction use the
+     * reserve (see committer_build_fn). */
     return flush->used > flush->used_before ? flush->used : 0;
 }
 
@@ -183,8 +186,9 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     if (!committer_write(&state->committer, ATTEMPT_SINGLE_PAGES, build_flush, &flush))
         return false;
     crash_point("state: after commit");
-    /* If the job has freed many pages, make them reusable now, before a long read such as a
-     * snapshot can start and pin them. */
+    /* LMDB can reuse the pages that this commit has freed only after one more commit.  A long read,
+     * such as a snapshot, that began before that next commit would block their reuse until it
+     * ended.  So if many pages were freed, make the extra commit now. */
     if (flush.used + LARGE_FLUSH_BYTES <= flush.used_before)
         committer_release_pages(&state->committer);
     commit_stats_add(&state->stats, job->n, flush.bytes, state->committer.commit_us, flush.used);
@@ -475,8 +479,9 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     bool checks_pages = store->no_wait && store->exceeds_memory;
     if (checks_pages && prefetch_if_cold(state, table, key))
         return ERR_OVERLOADED;
-    /* A row that has passed the check is in memory, so asking the kernel to read it ahead would
-     * only cost a system call. */
+    /* If prefetch_if_cold has just found the row in memory, turn off readahead for this get: it
+     * would only waste a system call.  Keys longer than KEY_SEGMENT_SIZE keep the readahead,
+     * because prefetch_if_cold does not check their rows. */
     struct readahead *parts_readahead = state->parts.readahead;
     if (checks_pages && key.size <= KEY_SEGMENT_SIZE)
         state->parts.readahead = NULL;
@@ -602,8 +607,9 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
     state->base.waited_us += waited_us;
     bool verifies = *steps > 0 && !parts_is_id(stored);
     enum err err = verifies ? load(state, cursor->table, key, stored, NULL, &unused) : OK;
-    /* If `is_past` is set, the loop went one step too far: it reached the bound, a long key or the
-     * end of the table.  Move the cursor back to the row `key`. */
+    /* `key` is the last row that may be skipped.  If `is_past` is set, the cursor has already moved
+     * one step beyond it: to a row at or after `bound`, to a key longer than KEY_SEGMENT_SIZE, or
+     * off the end of the table.  Move the cursor back to `key`. */
     if (err == OK && is_past && (code == 0 || code == MDB_NOTFOUND))
         code = code == 0 ? table_cursor_step(at, true) : table_cursor_seek(at, key, false);
     if (code == MDB_NOTFOUND || (code == 0 && !slice_equal(at->key, key)))

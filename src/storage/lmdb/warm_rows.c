@@ -1,5 +1,6 @@
 /* warm_rows.c - a hash table of the rows that were recently found in the page cache.  It stores
- * only a hash of each key, because a collision can at worst cause one wait for the disk. */
+ * only a hash of each key.  A collision can make a row seem cached when it is not, but that costs
+ * only one wait for the disk. */
 #include "warm_rows.h"
 
 #include <holdfast/checksum.h>

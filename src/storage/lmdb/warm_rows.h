@@ -13,12 +13,14 @@
 
 enum {
     WARM_ROWS_MAX = 16 * 1024,
-    /* How long a row counts as cached after a check.  The kernel evicts the pages that were used
-     * longest ago, and rarely replaces all of its cache in this time. */
+    /* Once a row was found in the page cache, we assume for this long that it is still there.  The
+     * kernel evicts the least recently used pages first, and rarely replaces its whole cache so
+     * quickly. */
     WARM_ROW_MS = 1000,
 };
 
-/* A hash table in which a new row replaces the row in its slot.  A zeroed struct is empty. */
+/* A hash table of rows that were recently found in the page cache.  Each slot holds one row, so on
+ * a collision the older row is forgotten.  A zeroed struct is empty. */
 struct warm_rows {
     struct warm_row {
         uint64_t hash; /* The hash of the row's table and key. */
@@ -29,7 +31,8 @@ struct warm_rows {
 /* Records that all pages of the row were in the page cache at the monotonic time `now_ms`. */
 void warm_rows_add(struct warm_rows *rows, enum state_table table, struct slice key,
                    uint64_t now_ms);
-/* Returns true if the row was added less than WARM_ROW_MS ago, and has not been replaced. */
+/* Returns true if warm_rows_add recorded the row less than WARM_ROW_MS ago, and no other row has
+ * taken its slot in the hash table since. */
 bool warm_rows_has(const struct warm_rows *rows, enum state_table table, struct slice key,
                    uint64_t now_ms);
 

@@ -31,8 +31,9 @@ int env_files_allocate_lock(const char *path, const char *name)
     return code;
 }
 
-/* LMDB 0.9.24 opens its data file twice without O_CLOEXEC, and mdb_env_get_fd returns only one of
- * the two descriptors.  So this function searches /proc/self/fd for the other. */
+/* Sets close-on-exec on LMDB's two descriptors of the data file, which LMDB 0.9.24 opens without
+ * O_CLOEXEC.  mdb_env_get_fd returns only one of them, so this function searches /proc/self/fd for
+ * the other. */
 int env_files_close_on_exec(MDB_env *env)
 {
     struct stat data_file, other;
@@ -47,8 +48,9 @@ int env_files_close_on_exec(MDB_env *env)
          * then inherit it, which is harmless. */
         return 0;
     while (code == 0 && (entry = readdir(all)) != NULL) {
-        /* Stat the name in /proc instead of calling fstat on the descriptor, which another thread
-         * may be opening or closing right now. */
+        /* Most of these descriptors belong to other threads, which may be opening or closing them
+         * right now.  So do not call fstat on a descriptor itself, but look at its entry in
+         * /proc. */
         bool is_data_file = fstatat(dirfd(all), entry->d_name, &other, 0) == 0 &&
                             other.st_ino == data_file.st_ino && other.st_dev == data_file.st_dev;
         if (is_data_file && fcntl(atoi(entry->d_name), F_SETFD, FD_CLOEXEC) != 0)

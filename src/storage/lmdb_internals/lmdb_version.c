@@ -16,12 +16,14 @@
 #include <string.h>
 #include <unistd.h>
 
-/* Returns true if another version of LMDB wrote the file.  In every version, a meta page has a
- * magic number and a version number after the page header.  The header's size varies, so the
- * function searches the first meta page for the magic number.
+/* Returns true if another version of LMDB wrote the file.
  *
- * An unexpected offset or version number could also mean that this page is damaged.  So the
- * function returns true only if the second meta page has the same values at the same offset. */
+ * The file begins with two meta pages.  In every version, each has a page header, then a magic
+ * number, then a version number.  The header's size differs between versions.  So another version
+ * shows as a magic number at an unexpected offset, or as an unexpected version number.
+ *
+ * Damage to the first meta page could look the same.  So the function returns true only if the
+ * second meta page has the same two numbers at the same offset within the page. */
 static bool is_of_another_version(int fd)
 {
     enum { HEADER_MAX = 64 };

@@ -364,9 +364,10 @@ static bool check_metas(struct check *check)
     if (check->io_failed)
         return false;
     check->file_pages = (uint64_t)file.st_size / check->page_size;
-    /* A forged `last_page` must not make us allocate a huge bitmap.  Each page either lies in the
-     * file, or is a free page whose 8-byte number is stored in the file.  So the file's size limits
-     * the number of pages. */
+    /* We will allocate one bit for each page up to `last_page`, so a forged `last_page` must not be
+     * huge.  A valid file may have pages beyond its end, but only free ones, and the free list
+     * stores an 8-byte number for each.  So the file has at most one such page for every 8 bytes of
+     * its size. */
     uint64_t pages_max = check->file_pages + (uint64_t)file.st_size / sizeof(uint64_t);
     const struct meta *meta = &check->meta;
     bool has_our_flags = (meta->free.flags & ~NOSUBDIR) == MDB_INTEGERKEY && meta->names.flags == 0;

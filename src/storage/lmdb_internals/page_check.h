@@ -33,9 +33,9 @@ MUST_CHECK enum err pages_check(int fd, const struct page_visitor *visitor);
  * one of them is damaged.  If the check is impossible, because the meta pages are invalid or a read
  * fails, returns false. */
 bool pages_database_is_damaged(int fd, const char *name);
-/* Returns true if the transaction ids in the two meta pages are not consecutive.  That means that
- * one of the pages is damaged, and LMDB might silently use the older page and lose the last
- * commit. */
+/* Returns true if the transaction ids in the two meta pages are not consecutive.  LMDB's commits
+ * alternate between the two pages, so such ids mean that a page is damaged.  LMDB might then
+ * silently use the older page, and lose the last commit. */
 bool pages_may_hide_a_commit(int fd);
 /* Returns the map size that the file's writer recorded in the meta pages, or 0 if they cannot be
  * read. */

@@ -1,5 +1,5 @@
-/* parts.c - stores a large record as several LMDB rows, called parts.  Most parts fill a page each.
- * The remainder is cut into small parts that share leaf pages.
+/* parts.c - stores a large record as several LMDB rows, called parts.  The record is cut into parts
+ * of one page each.  What is left over is cut into small parts that share leaf pages.
  *
  * A part's key is the record's id, followed by the bitwise complement of the number of bytes that
  * remain from this part on.  So the parts sort in order, the first key gives the record's size, and
@@ -10,8 +10,8 @@
  *       id ~640  ->  500 bytes      as much as still fits into the last leaf
  *       id ~140  ->  140 bytes
  *
- * A new record gets the highest id.  So parts always go to the end of the database, and LMDB leaves
- * their leaf pages full. */
+ * A new record gets the highest id, so its parts are appended to the database.  That saves space:
+ * on an append, LMDB starts a new leaf page instead of splitting a full one in half. */
 #include "parts.h"
 
 #include "../lmdb/lmdb_env.h"
@@ -30,8 +30,9 @@ enum {
     /* An LMDB node (one key and value in a page) has a header and a key.  It also takes 2 bytes for
      * its offset in the page, and up to 1 byte of padding. */
     PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3,
-    /* If the remaining bytes of a record fill at least 7/8 of a page, the next part gets a page of
-     * its own.  Otherwise the remaining bytes are cut into small parts that share leaf pages. */
+    /* A small part shares a leaf page with other parts.  While the free space in that page is
+     * unknown, a small part takes at most 1/8 of a page.  The same fraction limits waste: a part
+     * gets a page of its own only if it leaves at most 1/8 of that page empty. */
     SMALL_PARTS_PER_PAGE = 8,
 };
 
@@ -66,9 +67,8 @@ static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
     size_t eighth = capacity / SMALL_PARTS_PER_PAGE;
     if (remaining >= capacity - eighth)
         return MIN(remaining, capacity);
-    /* This is a small part, which must stay in a leaf page.  LMDB would move it to an overflow page
-     * if it took more than half a page, counting its key and header.  If we do not know how full
-     * the leaf page is (`leaf_used` is 0), we allow only an eighth of a page. */
+    /* The part goes into a leaf page.  It may take at most half of the page, counting its key and
+     * header, or LMDB would move it to an overflow page. */
     size_t node_max = leaf_used == 0 ? eighth : capacity / 2;
     bool leaf_has_space = leaf_used + 2 * PART_OVERHEAD < capacity;
     if (leaf_has_space)

@@ -17,9 +17,9 @@
 
 struct readahead;
 
-/* A large value is stored in the database `parts`, and its own table then holds only an id of 7
- * bytes.  Every ordinary value ends with a checksum of at least 8 bytes, so the size alone tells an
- * id from a value. */
+/* A large value is stored in the database `parts`.  In place of the value, the key's row then holds
+ * an id of 7 bytes.  An ordinary value is always longer, because it ends with a checksum of at
+ * least 8 bytes.  So the size alone tells an id from a value. */
 enum { PARTS_ID_SIZE = 7, PARTS_STRANDED_MAX = 3 };
 
 static inline bool parts_is_id(struct slice value)
@@ -33,13 +33,14 @@ void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t
                  unsigned char id[PARTS_ID_SIZE]);
 void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 
-/* Finds records that are left alone between two deleted ones.  Such records keep a mostly empty
- * leaf page in use, unless the caller moves them.  For example, if this transaction has deleted
- * record 10 and now deletes record 13, the function finds 11 and 12.
+/* Finds the few records that remain between two deleted records.  For example, if this transaction
+ * has deleted record 10 and now deletes record 13, the function finds 11 and 12.  Those records
+ * keep a mostly empty leaf page in use.  The caller can free the page by moving them to the end of
+ * the database.
  *
  * Call this after deleting the record `id`, which held a row of TABLE_REVISIONS.  Stores the ids of
- * the records in `out`, and returns their number.  Returns 0 if more than PARTS_STRANDED_MAX
- * records lie in between, or if one of them has a page of its own. */
+ * the remaining records in `out`, and returns their number.  Returns 0 if there are more than
+ * PARTS_STRANDED_MAX of them, or if one of them has a page of its own. */
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 

@@ -133,8 +133,9 @@ void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn
     if (scan->ahead > 0)
         scan->ahead--;
     unsigned wanted = MIN(LEAVES_AHEAD_PER_LEAF * scan->passed, SCAN_LEAVES_MAX);
-    /* `scan->ahead` leaves beyond the cursor are already prefetched.  Prefetch more only when that
-     * is less than half of `wanted`, so that the leaves are requested in batches. */
+    /* `scan->ahead` is the number of leaf pages after the cursor that are already prefetched.  Wait
+     * until that number falls below half of `wanted`, so that the pages are requested in
+     * batches. */
     if (scan->ahead >= wanted / 2)
         return;
     struct cold_search search = cold_search_in(env->map, txn, state_table_names[table]);

@@ -49,10 +49,10 @@ static uint64_t with_branches(uint64_t bytes, size_t key_size)
 /* Returns the worst-case disk usage (the "charge") of a row that is appended at the end of its
  * table.
  *
- * LMDB fills a page until the next row does not fit, so the end of each page stays empty.  That gap
- * is smaller than the row that did not fit.  All rows of a page share the cost of a gap of
- * SHARED_GAP_BYTES.  A larger row can cause a larger gap, so it also pays the difference: its own
- * size minus SHARED_GAP_BYTES. */
+ * When a row does not fit into the last page, LMDB starts a new page and leaves a gap in the old
+ * one.  The gap can be almost as large as that row.  We assume that every page has a gap of
+ * SHARED_GAP_BYTES, and spread that cost over all rows.  A row larger than SHARED_GAP_BYTES can
+ * leave a larger gap, and is charged for the excess itself. */
 static uint64_t appended(size_t key_size, size_t value_size)
 {
     uint64_t node = NODE_OVERHEAD + key_size + value_size;
@@ -76,8 +76,9 @@ static uint64_t inserted(size_t key_size, size_t value_size)
     return with_branches(howmany(node * PAGE_BYTES, filled_per_page), key_size);
 }
 
-/* Returns the most space that a large record of `size` bytes can take in the file.  parts.c splits
- * such a record into whole pages and a remainder. */
+/* Returns the most space that a large record of `size` bytes can take in the file.  Such a record
+ * is stored in parts (parts.c): as many whole pages as it fills, and small rows for the
+ * remainder. */
 static uint64_t in_parts(uint64_t size)
 {
     enum {

@@ -83,10 +83,10 @@ static enum err replay_piece(void *arg, struct slice piece, const struct stream_
 {
     struct incoming *in = arg;
     if (first == NULL && in->size > 0 && !in->progress.verified) {
-        /* This piece is a trailer: it has no rows, and is not the header at offset 0.  The encoder
-         * adds a trailer after the rows that we have received so far, even if the snapshot is
-         * incomplete.  Keep that trailer from the decoder, which must go on to accept the sender's
-         * remaining rows. */
+        /* To resume a transfer, resume() encodes the rows that have already arrived, and feeds them
+         * to the decoder again.  The encoder finishes with a trailer, which marks the end of a
+         * snapshot.  This piece is that trailer: it has no rows, and it is not the header at offset
+         * 0.  Drop it, because the decoder must still accept the sender's remaining rows. */
         return OK;
     }
     in->size += piece.size;
@@ -143,9 +143,10 @@ static bool discard_state(const struct incoming *in, const struct snapshot_job *
 
 /* Checks that the snapshot fits on the disk and in LMDB's map.
  *
- * The current state may have filled the disk, and an LMDB file never shrinks.  So this function may
- * have to delete the current state to make room.  The process then exits, and fetches the snapshot
- * after its restart. */
+ * The snapshot is stored next to the node's current state, and the disk may be too small for both.
+ * Deleting rows would not help, because an LMDB file never shrinks.  In that case this function may
+ * discard the state's whole file and end the process.  The next start frees the file's blocks, and
+ * fetches a snapshot again. */
 static enum err check_space(const struct incoming *in, const struct snapshot_job *job)
 {
     const struct snapshot_info *info = &job->info;
@@ -233,9 +234,10 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
     return err == OK ? OK : discard(in, state_stream_end(&in->reader, err), in->verifier.fault);
 }
 
-/* Checks that the state machine can load the received state.  The function opens the snapshot's
- * folder just as the later installation will.  This creates lock.mdb now, so the installation
- * cannot fail for lack of space for that file. */
+/* Checks that the state machine can load the received state.
+ *
+ * Opening the state here also makes LMDB create lock.mdb in the snapshot's folder.  The
+ * installation needs that file later, and so cannot fail for lack of disk space to create it. */
 static enum err try_loading(struct incoming *in)
 {
     char path[ENV_PATH_MAX], message[STORAGE_MESSAGE_MAX];

@@ -206,9 +206,9 @@ static enum err read_log(const char *path, raft_index *install, raft_index *base
     return OK;
 }
 
-/* Removes an incoming snapshot if it is not newer than the state.  An interrupted defragmentation
- * leaves such a snapshot behind.  The snapshot is useless, may be large, and may still hold values
- * that have since been deleted. */
+/* Removes an incoming snapshot if it is not newer than the state.  Such a snapshot is useless, may
+ * be large, and may still hold values that have since been deleted.  An interrupted defragmentation
+ * can leave one behind, because it stores its copy of the state as an incoming snapshot. */
 static void remove_outdated(int *code, const char *path, raft_index applied)
 {
     struct snapshot_progress progress;

@@ -13,9 +13,9 @@
 /* While a node fetches a replacement for its damaged state, it runs on an empty state in this
  * directory. */
 #define EMPTY_STATE_DIRECTORY "state.empty"
-/* Installing a snapshot replaces the node's data, which may hold the only copy of some writes.  In
- * that case the node saves its old log entries, and then its old state, in this folder for the
- * operator.  The folder is renamed once it holds both. */
+/* If a snapshot is about to replace data that may be the only copy of some writes, the node saves
+ * that data for the operator.  It puts first the old log entries and then the old state into this
+ * folder.  Once both are there, the folder gets its final name. */
 #define SETTING_ASIDE_DIRECTORY "set-aside.new"
 #define CHECK_FILE "CHECK" /* If this file exists, the next start verifies the log and the state. */
 #define SPOOL_FILE "snapshot.spool"

@@ -1,7 +1,8 @@
 /* doctor_backup.c - makes the checks of `holdfast restore` on a backup, without restoring it.
  *
- * In a folder, every full backup and every file of entries is verified.  Only the newest chain is
- * also replayed, because that takes as long as a restore. */
+ * A backup folder holds full backups, and the log entries that were committed after each of them.
+ * All these files are verified.  Replaying the entries takes as long as a restore, so that is done
+ * only for the newest full backup. */
 #include "doctor_backup.h"
 
 #include <holdfast/backup_chain.h>
@@ -51,8 +52,10 @@ static void check_file(struct report *report, const char *path)
 
 /* ---- A folder */
 
-/* The end of the last intact chain that was checked.  `end_ms` is 0 if there is no such chain, or
- * if it was a plain backup, after which no continuous coverage is expected. */
+/* A folder's backups are checked from oldest to newest.  This struct describes the previous
+ * readable backup, so that check_transition can report a gap before the next one.  `end_ms` is the
+ * time at which the log entries saved with that backup end.  It is 0 if there is no previous
+ * backup, or if no entries were saved with it. */
 struct coverage {
     uint64_t timeline, end_ms;
 };

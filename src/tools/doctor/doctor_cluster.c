@@ -389,7 +389,7 @@ static bool is_stable(const struct observed_cluster *cluster)
 /* Returns true if doctor should query the nodes again before it reports anything.  `samples` is the
  * number of queries so far.
  *
- * Doctor tries more often if a link between members looks broken.  The members may have just
+ * Doctor allows extra queries if a link between members looks broken.  The members may have just
  * started, and a link counts as working only after they have exchanged two status reports. */
 static bool needs_another_sample(const struct observed_cluster *cluster, int samples)
 {

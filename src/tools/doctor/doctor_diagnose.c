@@ -110,12 +110,13 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
 
 /* ---- Choosing the cluster to diagnose, if nodes of several clusters respond */
 
-/* Returns true if `cluster` was restored from a backup, while the cluster with the id `id` was
- * started on the same members without that backup.
+/* Detects that a backup was restored on only some members, and that the others have started a
+ * second, empty cluster.  Returns true if `cluster` is the restored cluster, and `id` is the id of
+ * the empty one.
  *
- * A cluster that starts empty takes the hash of its members' ids as its id, and a restored cluster
- * does not.  So compute that hash for the members of `cluster`, and see which of the two clusters
- * has it as its id. */
+ * The ids tell the two apart.  A cluster that starts empty uses the hash of its members' ids as its
+ * id, and a restored cluster does not.  Both clusters list the same members, so the hash can be
+ * computed from `cluster`. */
 static bool lacks_backup(const struct observed_cluster *cluster, const char *id)
 {
     raft_id ids[MEMBERS_MAX];
@@ -652,8 +653,9 @@ static void report_lost_majority(struct report *report, const struct observed_cl
 static void check_quorum(struct report *report, const struct observed_cluster *cluster,
                          bool witness_refuses)
 {
-    /* A membership change (joint consensus) also needs a majority of the voters that stay in the
-     * cluster.  If that majority is not reachable, the report counts only the staying voters. */
+    /* During a membership change (joint consensus), a majority of all voters is not enough.  The
+     * cluster also needs a majority of `staying`, the voters that are not leaving.  If too few of
+     * those are reachable, the cluster is unavailable, so report their numbers. */
     struct votes count = count_votes(cluster, true), staying = count_votes(cluster, false);
     if (staying.reachable < staying.all / 2 + 1)
         count = staying;
@@ -776,8 +778,9 @@ static void check_backup(struct report *report, const struct observed_cluster *c
         passed(report, "backup", "the last one was verified at %s", when);
 }
 
-/* Reports the lag of the continuous backup, if one follows the cluster.  The node that serves the
- * backup knows the lag best.  The others hear of the backup's progress later, and report more. */
+/* Reports the lag of the continuous backup, if there is one.  Uses the smallest lag that any node
+ * reports.  Only the node that serves the backup sees its progress at once.  The other nodes hear
+ * of the progress later, and so overestimate the lag. */
 static void check_backup_lag(struct report *report, const struct observed_cluster *cluster)
 {
     uint64_t lag_ms = UINT64_MAX;

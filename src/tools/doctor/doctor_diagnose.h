@@ -10,13 +10,14 @@
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 
 /* If the nodes that respond belong to two different clusters, `holdfast doctor` must choose which
- * cluster to diagnose.  Returns true if `one` is a better choice than `other`.  The `nodes` array
- * of each argument must hold the same nodes: all that were queried, from either cluster. */
+ * cluster to diagnose.  Returns true if `one` is a better choice than `other`.  Both `one->nodes`
+ * and `other->nodes` must list every node that doctor has queried, whichever cluster the node
+ * belongs to. */
 bool doctor_is_better_cluster(const struct observed_cluster *one,
                               const struct observed_cluster *other);
 
 /* Returns true if doctor and the cluster's own nodes agree on which members are reachable, and no
- * member lags behind.  A false result may only mean that a member has just started or stopped. */
+ * member lags behind.  False does not prove a fault: a member may have just started or stopped. */
 bool doctor_views_agree(const struct observed_cluster *cluster);
 
 #endif

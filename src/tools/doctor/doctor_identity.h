@@ -14,8 +14,8 @@ const struct observed_node *doctor_node_of(const struct observed_cluster *cluste
 /* Returns true if some node rejects the member `id` because the member's data directory has been
  * replaced.  The cluster's log records which directory each member has.
  *
- * Such a member may still be running and answer `holdfast doctor`.  It cannot learn of the
- * rejection, and stop, until it manages to connect to another member. */
+ * A rejected member may still be running and answer `holdfast doctor`.  It stops when it learns of
+ * the rejection, and for that it must first connect to another member. */
 bool doctor_has_other_directory(const struct observed_cluster *cluster, const char *id);
 
 #endif

@@ -14,8 +14,8 @@
 #include <string.h>
 
 /* Returns the first node that belongs to cluster `id` and can serve clients, or NULL if there is
- * none.  A node can serve if it knows a leader, and is not fenced (it has not stopped serving
- * because a newer cluster replaced its own). */
+ * none.  A fenced node cannot serve: it has stopped serving because a newer cluster replaced its
+ * own. */
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {
     for (uint32_t i = 0; i < all->n_nodes; i++) {
@@ -118,12 +118,12 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
 }
 
 /* Reports that the node `old` has discovered a newer cluster, which was recovered or restored from
- * its own cluster.
- *
- * The usual advice is to run `member remove` in the old cluster.  That command needs a leader, so
- * the advice names a node that knows one.  If no such node exists, the old cluster's nodes may have
- * stopped serving because of the newer cluster, and report_fence reports that instead.  Failing
- * both, the advice names `old` itself. */
+ * the cluster of `old`.  The advice includes a `member remove` command, which works only if the old
+ * cluster has a leader.  The first case that applies decides:
+ *   - A node of the old cluster knows a leader.  The advised command uses that node's URL.
+ *   - Nodes of the old cluster have stopped serving because of the newer cluster (are fenced).
+ *     report_fence prints different advice for them.
+ *   - Otherwise the advised command uses the URL of `old`. */
 static void report_old_side(struct report *report, const struct observed_cluster *all,
                             const struct observed_node *old)
 {

@@ -9,9 +9,10 @@
 /* Checks for a split: two clusters that both serve clients.  If it finds one, reports it and
  * returns true.
  *
- * `foreign` is a node that responds, but belongs to another cluster than the one that doctor is
- * examining.  A recovery or restore may have made a newer copy of that other cluster.  `successor`
- * is a node of that copy, or NULL if there is none. */
+ * `foreign` is a responding node that does not belong to the cluster that doctor is examining.  Its
+ * cluster is one side of the possible split.  The other side is the cluster of `successor`, or the
+ * examined cluster if `successor` is NULL.  Pass a `successor` if there is a node whose cluster was
+ * recovered or restored from the cluster of `foreign`. */
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *foreign, const struct observed_node *successor);
 

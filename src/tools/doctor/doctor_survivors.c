@@ -257,10 +257,12 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
             report_displaced_data(report, &situation);
         return true;
     }
-    /* Neither the old nor the new cluster has a leader.  Treat this as an incomplete restore: some
-     * nodes were restored from a backup, and the survivors still have their old data directories.
-     * If doctor has reached a survivor that is not a witness, the ordinary checks of the members
-     * explain the problem.  Otherwise report each survivor here. */
+    /* Neither the old nor the new cluster has a leader.  Assume that a restore is half done: some
+     * nodes were restored from a backup, but the survivors still have their old data directories.
+     *
+     * If doctor has reached a survivor that holds data, report nothing here, because the caller's
+     * checks of each member will explain the problem.  Otherwise report each survivor.  The caller
+     * then skips those checks only if all survivors are witnesses. */
     if (sees_survivor_with_data(cluster))
         return false;
     for (uint32_t i = 0; i < cluster->n_survivors; i++)

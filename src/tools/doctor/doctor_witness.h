@@ -18,7 +18,8 @@ bool doctor_check_refusals(struct report *report, const struct observed_cluster 
 /* Checks a cluster that has a witness (a voter without data).  Among other things, it warns in
  * these cases:
  *   - The witness is standing in for a node that is down, so new writes have fewer copies.
- *   - The number of voters with data is odd, so the witness lets no additional voter fail. */
+ *   - The number of voters with data is odd, so the witness is useless.  For example, three
+ *     such voters survive one failure, with or without a witness. */
 void doctor_check_witness(struct report *report, const struct observed_cluster *cluster);
 
 #endif

@@ -76,8 +76,8 @@ struct observed_node {
     /* If the node has found a newer copy of its cluster, made by a recover or a restore, this is
      * the Raft address at which that copy runs.  Otherwise it is "". */
     char newer_cluster_at[ADDRESS_MAX + 1];
-    /* Another cluster may count the observed node as one of its own members.  This is then the Raft
-     * address of a node in the other cluster, and otherwise "". */
+    /* The Raft address of a node that belongs to another cluster, but counts the observed node as
+     * one of its members.  "" if the observed node knows of no such node. */
     char other_cluster_at[ADDRESS_MAX + 1];
     /* True if the node has stopped voting and serving, because the newer copy at `newer_cluster_at`
      * has replaced its cluster. */
@@ -91,11 +91,11 @@ struct observed_node {
     struct raft_position last; /* The term and index of the node's last log entry, or zeros. */
     struct lineage lineage;
     uint64_t term, applied, keys;
-    /* The average duration of a write to the node's log, or 0 or UINT64_MAX if that is unknown. */
+    /* The average duration of a write to the node's log.  Both 0 and UINT64_MAX mean unknown. */
     uint64_t log_write_us;
-    /* The node measures both figures itself.  A majority of the voters can answer the node within
-     * `round_trip_us`.  The node's wall clock is at least `clock_ahead_ms` ahead of the clocks of a
-     * majority, or behind them if the figure is negative. */
+    /* The node reports how it compares with a majority of the voters.  `round_trip_us` is how long
+     * the node needs to get an answer from a majority.  `clock_ahead_ms` is how far the node's wall
+     * clock is ahead of a majority's clocks, and is negative if the node's clock is behind. */
     double round_trip_us, clock_ahead_ms;
     uint32_t n_unreachable;
     struct observed_link unreachable[MEMBERS_MAX];
@@ -131,9 +131,9 @@ struct observed_node {
     uint64_t fewer_copies_ms;
     /* The names of the members that are able to be the leader now, including the current leader. */
     char can_lead[256];
-    /* A witness (a voter without a log) refuses to vote for a node whose log lacks writes.  While
-     * it refuses the observed node, this field names the unavailable members that may have the
-     * missing writes. */
+    /* A witness (a voter without a log) refuses to vote for a node whose log lacks writes.  If this
+     * node is being refused, `waits_for` names the unavailable members that may have those
+     * writes. */
     char waits_for[128];
 
     /* `fetching` is true while the node fetches a snapshot, and `receiving` while a large message
@@ -192,9 +192,9 @@ struct observed_cluster {
     uint32_t n_nodes, n_members;
     struct observed_node nodes[HOLDFAST_NODES_MAX];
     struct observed_member members[MEMBERS_MAX];
-    /* The survivors that any of the queried nodes has reported.  If a new cluster has formed at the
-     * addresses of an earlier cluster's voters, the remaining members of the earlier cluster are
-     * called survivors. */
+    /* Suppose that some voters lose their disks, and form a new, empty cluster at their old
+     * addresses.  The other members, which still have the old cluster's data, are called survivors.
+     * This list has every survivor that a queried node has reported. */
     uint32_t n_survivors;
     struct survivor survivors[MEMBERS_MAX];
     /* True if the list of members includes information from the leader.  Otherwise the next three
@@ -203,8 +203,7 @@ struct observed_cluster {
     /* The number of further voters that may fail without stopping the cluster, whichever voters
      * they are. */
     uint64_t may_fail;
-    /* The members that the cluster may not be able to do without, as text such as "db1 or db2".
-     * The failure of any one of them may stop the cluster. */
+    /* The members whose failure alone may stop the cluster, as text such as "db1 or db2". */
     char must_not_fail[256];
     char weaknesses[512]; /* Describes each unhealthy voter and each broken link. */
     uint64_t version;     /* The cluster version, or 0 if no node has listed the members. */

@@ -30,10 +30,10 @@ struct etcd {
 /* Sets the server's address, but does not connect yet.  Returns false if `endpoint` is neither an
  * HTTP or HTTPS URL nor HOST:PORT. */
 bool etcd_open(struct etcd *etcd, const char *endpoint);
-/* Like etcd_open, but for a Holdfast cluster, which also serves etcd's API.  The address is that of
- * a node that answers a status request through `cluster->db`, the handle of Holdfast's client
- * library.  So the auth token goes only to a node that the library trusts.  Returns false if no
- * node is found. */
+/* Like etcd_open, but for a Holdfast cluster, which also serves etcd's API.  Lets Holdfast's client
+ * library (`cluster->db`) send a status request, and uses the address of the node that answers.
+ * Leaving the choice to the library ensures that the auth token goes only to a node that the
+ * library trusts.  Returns false if no node is found. */
 bool etcd_open_node(struct etcd *cluster);
 void etcd_close(struct etcd *etcd);
 /* Returns the name of the server for use in messages: "etcd" for a real etcd, or "the cluster" for
@@ -110,9 +110,12 @@ bool etcd_open_watch(struct etcd *etcd, uint64_t from_revision);
 /* Waits for the watch's next response.  Call this only if etcd is known to have more changes,
  * because the call fails with a timeout if etcd sends nothing. */
 Etcd__WatchResponse *etcd_next_changes(struct etcd *etcd);
-/* Call this after a failure.  Returns true, after a short pause, if the error is temporary and
- * etcd->retry_ms has not passed yet.  An expired token is dropped, so that the next call logs in
- * again.  *since_ms records when the failures began; set it to 0 before the first attempt. */
+/* Call this after a failure.  Returns true, after a short pause, if the error is temporary and the
+ * failures have lasted for less than etcd->retry_ms.  An expired token is dropped, so that the next
+ * call logs in again.
+ *
+ * Set *since_ms to 0 before the first attempt.  The function stores the time of the first failure
+ * there. */
 bool etcd_should_retry(struct etcd *etcd, uint64_t *since_ms);
 
 #endif

@@ -222,8 +222,9 @@ void import_advise_passwords(const struct move *move)
                 puts("    # log in with the root token as root's password");
         }
         bool exists = move->has_added_users;
-        /* `etcdctl user add` would read a name with a colon as NAME:PASSWORD, unless it gets
-         * --no-password.  The password is then set by a second command. */
+        /* `etcdctl user add a:b` would create the user "a" with the password "b".  --no-password
+         * prevents that.  So a name with a colon takes two commands: `add --no-password`, and then
+         * `passwd`. */
         if (!exists && strchr(name, ':') != NULL) {
             print_user_command(move->to, found.user, "add --no-password", name);
             exists = true;

@@ -56,10 +56,14 @@ struct copy {
     struct target *target;
     struct move *move;
     uint64_t position; /* The watch has delivered all changes up to this revision. */
-    /* The revision that the watch must reach for the copy to match etcd exactly.  Pages of keys are
-     * read at different revisions, and this is normally the revision of the last page.  It is
-     * UINT64_MAX until that page has been read.  Changes up to this revision are sent with
-     * IMPORT_LOAD, and later changes with IMPORT_APPEND. */
+    /* The copy matches etcd exactly once the watch has reached this revision.  The pages of keys
+     * are read at different revisions, so the watch must bring the earlier pages up to date with
+     * the last one.  This field is UINT64_MAX until the last page has been read, and is then that
+     * page's revision.  add_change raises the field if a later revision is too large for one
+     * IMPORT_APPEND.
+     *
+     * Changes up to this revision are sent with IMPORT_LOAD, and later changes with
+     * IMPORT_APPEND. */
     uint64_t exact_at;
     uint64_t latest; /* The highest revision of any change that was queued for IMPORT_LOAD. */
     /* Collects the changes or leases for the next request to the Holdfast cluster. */
@@ -120,9 +124,11 @@ static void take_partial(struct copy *copy)
 /* Call this when the watch on etcd has delivered all changes of the revision `copy->position + 1`.
  * Advances `copy->position` to that revision.
  *
- * Changes up to the revision `exact_at` go straight into `copy->batch`, so reaching `exact_at` only
- * sends that batch.  The changes of a later revision wait in `copy->partial`, and now move to the
- * batch. */
+ * Revisions up to `exact_at` belong to the bulk load (IMPORT_LOAD).  Their changes are already in
+ * `copy->batch`, and reaching `exact_at` sends the load's last batch.
+ *
+ * A later revision must be sent in one piece (IMPORT_APPEND).  So its changes were collected in
+ * `copy->partial`, and now move to `copy->batch` together. */
 static int end_revision(struct copy *copy)
 {
     int status = COMMAND_OK;

@@ -13,9 +13,9 @@
 struct target {
     struct holdfast *db;
     uint32_t timeout_ms;
-    /* The random id of this run of the import, or 0 if no import is in progress.  A cluster refuses
-     * its clients' requests for keys during an import.  So exiting while the id is nonzero may
-     * leave the cluster unusable for them. */
+    /* The random id of this run of the import, or 0 if no import is in progress.  The cluster
+     * refuses its clients' requests for keys until the import is finished or aborted.  If the tool
+     * exits while the id is nonzero, the cluster may therefore go on refusing them. */
     uint64_t session;
     /* The remaining fields come from the cluster's response to the most recent step of the
      * import. */

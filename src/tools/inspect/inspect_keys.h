@@ -1,5 +1,5 @@
-/* inspect_keys.h - prints keys, their history and leases for `holdfast inspect`.  Only the state
- * machine can decode this data, so it is not read directly from the tables. */
+/* inspect_keys.h - prints keys, their history and leases for `holdfast inspect`.  It reads them
+ * through the state machine, which alone knows how they are stored. */
 #ifndef TOOLS_INSPECT_INSPECT_KEYS_H
 #define TOOLS_INSPECT_INSPECT_KEYS_H
 

@@ -16,7 +16,10 @@ extern const char *const inspect_table_names[];
 struct readonly *inspect_open(struct inspect *inspect, enum readonly_env which, int *status);
 
 /* Copies the output buffer to standard output, and empties the buffer.  `arg` points to the struct
- * inspect.  This can block, so call it only while no read transaction is open. */
+ * inspect.
+ *
+ * Do not call this while a read transaction is open.  Printing can block, and meanwhile the
+ * transaction would keep a running node from reusing freed pages. */
 void inspect_print(void *arg);
 
 /* Closes `readonly`, prints the remaining output, and frees the output buffer.  Returns `status` if

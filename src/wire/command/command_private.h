@@ -41,8 +41,7 @@ enum field {
     FIELD_SKIP = 1 << 6,
     FIELD_OPTIONS = 1 << 7,
     /* The following bits, up to FIELD_MAX, are encoded in the high byte of the operation's 16-bit
-     * options field.  The low byte of that field is used by conditions: it says what a condition
-     * compares, and with which relation. */
+     * options field.  The low byte of that field holds the operation's `aspect` and `relation`. */
     FIELD_KEEP_VALUE = 1 << 8,
     FIELD_KEEP_LEASE = 1 << 9,
     FIELD_DEFERRABLE = 1 << 10,

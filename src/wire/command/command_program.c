@@ -25,9 +25,11 @@ enum { HEADER_SIZE = 4, OP_HEADER_SIZE = 8 };
 /* The second byte of an encoded program has these flags. */
 enum { FLAGS_OFFSET = 1, PROGRAM_WRITES = 1 << 0, PROGRAM_MUST_BE_READY = 1 << 1 };
 
-/* An encoded operation begins with a byte that holds its type, scope and condition.  The operation
- * also has a 16-bit options field.  That field holds the flags in FIELDS_IN_OPTIONS and, for a
- * guard, the `aspect` (what is compared) and the `relation` (the comparison operator). */
+/* The bit fields of an encoded operation, from the lowest bit up:
+ *   first byte       type (4 bits), scope (2), condition (2)
+ *   16-bit options   aspect (4 bits), relation (4), the flags in FIELDS_IN_OPTIONS
+ *
+ * Only a KV_GUARD has an aspect (what it compares) and a relation (the comparison operator). */
 enum {
     TYPE_MASK = 0x0f,
     SCOPE_SHIFT = 4,
@@ -80,7 +82,8 @@ static unsigned fields_allowed(const struct kv_op *op)
     case KV_DELETE:
         return keys | condition;
     case KV_GET:
-        /* A list has its `delimiter` in the field of `end`, and its `match` in that of `value`. */
+        /* In struct kv_op, a list's `delimiter` shares a union with `end`, and its `match` shares a
+         * union with `value`.  So they are encoded as FIELD_END and FIELD_VALUE. */
         return keys | flag_if(kv_op_is_list(op), FIELD_END | FIELD_VALUE) |
                (op->deferrable ? FIELD_DEFERRABLE | FIELD_AS_OF
                                : condition | flag_if(!is_one_key, FIELD_NUMBER));

@@ -16,9 +16,9 @@
 enum {
     /* An upper bound for the values of enum kv_op_type, used as an array size. */
     OP_TYPES = 16,
-    /* A flag in the `fields` array of struct version.  It means that the cluster version introduces
-     * a whole new operation type.  The other bits (enum field) each stand for one field of the
-     * operation. */
+    /* Marks an operation type as new in a cluster version.  For example, `[KV_SKIP] = OPERATION |
+     * FIELD_SKIP` in the table below says that the version adds the type KV_SKIP, with one field.
+     * The value must not collide with a bit of enum field. */
     OPERATION = 1 << 30
 };
 

@@ -346,8 +346,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_ACKNOWLEDGED:
         return ACKNOWLEDGED_SIZE;
     }
-    /* Not reached: the switch returns for every valid type, including FRAME_RAFT.  So an invalid
-     * type fails this assertion. */
+    /* Only an invalid type gets here, so this assertion always fails. */
     ASSERT(frame->type == FRAME_RAFT);
     return 0;
 }

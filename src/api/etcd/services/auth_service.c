@@ -95,10 +95,12 @@ void etcd_auth_enable(struct call *call)
     submit(call, (struct auth_edit){ .kind = EDIT_ENABLE });
 }
 
-/* Runs after the AuthDisable command, which undoes `etcdctl auth enable`.  If this node was started
- * with --auth, it still requires authentication.  The client then gets an error that says so,
- * although the command has taken effect.  Refusing the command instead would force the operator to
- * restart the node without --auth first. */
+/* Runs after the AuthDisable command, which undoes `etcdctl auth enable`.  A node that was started
+ * with --auth still requires authentication afterwards.  Reporting success would mislead the
+ * client, so such a node returns an error that explains this.
+ *
+ * The command is applied all the same.  That way the operator can undo `auth enable` without first
+ * restarting the node without --auth. */
 static void on_disabled(struct call *call)
 {
     static const struct rpc_error still_required = {

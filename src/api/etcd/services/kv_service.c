@@ -61,8 +61,8 @@ struct streaming {
  * `range->items`, inside a RangeResponse. */
 struct chunk {
     const struct range_read *range;
-    /* The field of the RangeStream message that holds `response`.  If it is NULL, encode_chunk
-     * encodes `response` alone, without a field tag and length.  That is how `size` is measured. */
+    /* The field of the RangeStream message that holds `response`.  send_page leaves this NULL while
+     * it measures `size`, so that encode_chunk omits the field's tag and length. */
     const ProtobufCFieldDescriptor *field;
     /* The RangeResponse without its keys.  The keys are encoded directly from the current page of
      * `range`. */

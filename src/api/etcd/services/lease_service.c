@@ -35,10 +35,10 @@ static Etcd__LeaseResponse *new_response(struct call *call, int64_t id)
     return response;
 }
 
-/* Returns the header for a response whose content came from the leader.  A follower can answer a
- * forwarded write before it has applied that write itself.  The node's revision is then older than
- * one that a client has already seen.  So the header shows at least `written_revision`, the
- * revision of the latest write that this worker thread has answered. */
+/* Returns the header for a response whose content came from the leader.  The header's revision must
+ * not go back in time.  For example, a follower may have told a client that its write got revision
+ * 10, while the follower itself has applied only revision 9.  So the header shows at least
+ * `written_revision`, the revision of the latest write that this worker thread has answered. */
 static Etcd__Header header_after_leader(struct call *call)
 {
     uint64_t revision = rpc_revision(call_node(call)), written = call->worker->written_revision;
@@ -120,8 +120,10 @@ static void on_renewed(struct call *child)
         send_renewal(call, renewal->id, 0);
     else
         rpc_fail(call, error_of(op->err, NULL));
-    /* New input wakes the stream anyway.  So a wake is needed here only if receive_keepalives has
-     * stopped at RENEWALS_MAX, or is waiting for the last renewal in order to end the stream. */
+    /* Make receive_keepalives run again if it may be waiting for this renewal to finish.  Either it
+     * has stopped reading requests because RENEWALS_MAX were in flight, or the client has finished
+     * sending and the stream can end after the last renewal.  In any other case, the client's next
+     * request makes it run. */
     if (*in_flight == RENEWALS_MAX || stream_input_ended(call))
         stream_wake(call);
     *in_flight -= 1;
@@ -158,10 +160,9 @@ void etcd_lease_keepalive(struct call *call)
 /* ---- LeaseTimeToLive, which gets the remaining time from the leader, and optionally lists the
  * lease's keys */
 
-/* Adds a page of the lease's keys to the response, which collects all of them in memory.  The keys
- * cannot be streamed like those of a Range request.  Streaming needs two reads at the same
- * revision, one to compute the response's size and one to send it, and a lease's keys cannot be
- * read that way. */
+/* Adds a page of the lease's keys to the response.  The whole response is built in memory.
+ * Streaming it would take two identical reads of the keys, one to compute the size and one to send
+ * them.  But a lease's keys can be listed only as they are now, so the two reads could differ. */
 static void on_keys_listed(struct call *call)
 {
     const struct list_result *page = &call->op.lease.keys;

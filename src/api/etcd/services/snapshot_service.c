@@ -1,8 +1,9 @@
 /* snapshot_service.c - etcd's Snapshot method, which `etcdctl snapshot save` calls.  It streams the
  * same backup file as GET /snapshot, followed by the file's SHA-256, which etcd's clients require.
  *
- * The call first opens a backup on the node, and keeps the backup's id and size in call->op.  Each
- * chunk is then read by a child call, whenever the client is ready for more. */
+ * The handler first asks the node to create the backup (OP_BACKUP_OPEN).  Whenever the client is
+ * ready for more, it then reads one chunk (OP_BACKUP_READ).  Each read uses a separate `struct
+ * call`, the "child", because call->op still holds the backup's id and size. */
 #include "../../call.h"
 #include "../errors.h"
 #include "../etcd_api.h"

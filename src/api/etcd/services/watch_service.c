@@ -47,9 +47,10 @@
 
 enum {
     NO_WATCHER = -1,
-    /* While a client reads too slowly, its watchers discard the changes that they cannot send, and
-     * reread them once the client has caught up.  At most this many watchers of a stream reread at
-     * once.  If the client falls behind again, their reads are wasted. */
+    /* The most watchers of one stream that may reread dropped changes at once.  Watchers drop their
+     * changes while the client is too slow, and reread them when it has caught up.  If all of them
+     * reread at once, the client could fall behind again, and the changes would be dropped a second
+     * time. */
     RESUMED_MAX = 16,
     HEAD_SIZE_MAX = 128, /* An upper bound on the bytes of a WatchResponse without its events. */
     DENIAL_TEXT_MAX = 128,
@@ -128,8 +129,8 @@ struct watching {
     /* The watcher that is partway through sending a revision with too many events to read at once,
      * or NULL.  No other watcher may send on the stream until this one has finished. */
     struct watcher *sender;
-    /* The events of the response that is being sent, or whose size is being computed before it is
-     * sent. */
+    /* The number and total size of the events in the current response.  The events are measured
+     * first, and then sent. */
     struct event_batch batch;
     /* A new watcher that has not been sent its "created" response yet, because `sender` is still
      * using the stream.  NULL if there is none. */
@@ -475,11 +476,13 @@ static void read_changes(struct watcher *watcher)
 {
     struct watching *watching = watching_of(watcher);
     struct call *call = watcher->call;
-    /* Normally the read waits for a new change.  It must not wait if this watcher holds up others:
-     *   - The watcher is `resumed`.  Only RESUMED_MAX watchers may reread dropped changes at once.
-     *   - The watcher is the `sender`.  Nothing else can be sent until its revision is complete.
-     *   - A progress response cannot be sent until the watcher has passed the revision `progress`.
-     */
+    /* Normally the read waits for a new change.  It must return at once in three cases, because the
+     * stream is waiting for this watcher:
+     *   - `resumed`: it is rereading changes that it had to drop.  Only RESUMED_MAX watchers may
+     *     do so at once, so others may be waiting for their turn.
+     *   - `sender`: it has sent part of a large revision, and no other watcher may send meanwhile.
+     *   - `progress`: the client has asked for a progress response, which is held back until every
+     *     watcher has passed that revision. */
     watcher->cursor.no_wait = watcher->resumed || watching->sender == watcher ||
                               watcher->next_revision <= watching->progress;
     watcher->read_from = watcher->cursor.next;
@@ -520,10 +523,10 @@ static uint64_t deliver(struct watcher *watcher, struct change_page *changes, ui
         move_to_list(watcher, &watching->held);
         return first;
     }
-    /* The page ended within revision `first`, so that revision is too large for one page.  Its
-     * events still go into one response, whose size must be known before sending begins.  So first
-     * reread the revision without values to compute that size, and then send the events page by
-     * page. */
+    /* The changes of revision `first` did not all fit into this page.  They must still go into a
+     * single response, and its size must be known before sending begins.  So send nothing yet.  The
+     * watcher now reads the revision twice: without values to compute the size, and then with
+     * values to send it page by page. */
     if (first == end) {
         begin_batch(watcher, first + 1);
         watching->sender = watcher;
@@ -615,19 +618,19 @@ static void on_read_failed(struct watcher *watcher, enum err err)
 {
     struct watching *watching = watching_of(watcher);
     bool is_refusal = err == ERR_COMPACTED || err == ERR_FORBIDDEN;
-    /* If a revision's changes do not fit into one batch, the watcher reserves the stream (`sender`)
-     * and reads the revision twice: first without values (`keys_only`) to compute the message's
-     * size, and then to send it.  If the first pass has failed, nothing has been sent yet, so
-     * release the stream for the other watchers. */
+    /* A revision that is too large for one read is read twice.  The first pass (`keys_only`)
+     * computes the message's size, and the second sends the message.  During both passes the
+     * watcher is the `sender`, and no other watcher may use the stream.  If the first pass has
+     * failed, nothing has been sent yet, so the other watchers can have the stream back. */
     if (watching->sender == watcher && watcher->cursor.keys_only)
         end_sending(watcher);
     if (watching->sender == NULL || !is_refusal) {
         fail(watcher, err, false);
     } else if (watching->sender == watcher) {
-        /* This watcher is in the middle of sending a message, and can no longer read the rest.  No
-         * other message can follow half a message, not even one that cancels the watch.  So fail
-         * the whole gRPC stream with an error that makes the client retry.  The resumed watch then
-         * fails with `err`. */
+        /* The read failed while this watcher's message was only partly sent.  The message cannot be
+         * completed, and nothing can follow half a message, not even a response that cancels the
+         * watch.  So fail the whole gRPC stream with an error that makes the client retry.  The
+         * client gets `err` when it resumes the watch. */
         rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
     } else {
         /* Another watcher's message is partly sent, so this watcher's cancel response must wait.
@@ -728,9 +731,9 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     size_t size = sizeof(struct watcher) + lower.size + upper.size + 1;
     struct call *child = stream_child(call, size);
     struct watcher *watcher = child->ctx;
-    /* The node normally verifies a token's secret only once per stream, so that existing watchers
-     * survive a change of the user's password.  But a token from before that change must not create
-     * new watchers.  So have the secret verified again for each new watcher. */
+    /* The child call inherits `is_confirmed` from the stream.  That flag makes the node accept the
+     * stream's token even after the user's password has changed, so that existing watchers keep
+     * running.  Such an outdated token must not create a new watcher, so clear the flag. */
     child->op.credential.is_confirmed = false;
     watcher->stream = call;
     watcher->call = child;

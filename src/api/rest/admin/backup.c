@@ -206,8 +206,9 @@ static void on_entries_read(struct call *call)
     }
     if (call_op_failed(call))
         return;
-    /* A backup asks several times a second.  A block without entries reveals no keys or values, so
-     * keep it out of the audit log, which would otherwise grow on an idle cluster. */
+    /* A continuous backup polls for new entries several times a second, which would fill the audit
+     * log even on an idle cluster.  A response without entries reveals no keys or values.  So mark
+     * the call as already audited, which makes audit_response skip it. */
     if (entries->block.n == 0)
         call->is_audited = true;
     struct blob *bytes = entry_block_encode(&entries->block);

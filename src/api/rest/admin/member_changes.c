@@ -239,10 +239,11 @@ static bool name_is_free(const struct node_cluster *cluster, struct slice name,
         bool is_earlier_attempt = !members[i].voter && has_same_address;
         if (!slice_equal(name, slice_text(members[i].name)) || is_in_change || is_earlier_attempt)
             continue;
-        /* The name is taken by this member.  If the member is running at another address, it is a
-         * different node, and must not be replaced.  Otherwise suggest --replace: either the member
-         * is silent, or the request comes from the member's own address because it has lost its
-         * disk. */
+        /* This member already has the name.  If it is running at another address, it is a
+         * different, live node, so only suggest another name.
+         *
+         * In the other two cases, also suggest --replace.  A silent member may be gone for good.
+         * And a request from the member's own address means that the member has lost its disk. */
         if (members[i].silence_ms < RECENT_CONTACT_MS && !has_same_address)
             return problem_set(problem, ERR_MEMBER_EXISTS, "choose another name: --id=NAME",
                                "the name %s belongs to the member at %.100s, which is running",
@@ -318,10 +319,11 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
                                            .joiner_addr = change->raft_addr };
     if (values[BODY_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
-        /* The member to replace does not exist, so the request fails.  The --replace flag may be
-         * left over from the node's first join, and the node may have lost its disk since.  The
-         * member to replace is then the one with the node's own name.  If there is such a member,
-         * name_is_free puts a more useful error into `problem`, which points to that member. */
+        /* The lookup of --replace has failed, so the request fails.  Try to give a more useful
+         * error than "no such member".  For example, node D once joined with --replace=C, has since
+         * lost its disk, and restarts with the same flags.  C is long gone, and the member to
+         * replace is now the old D.  name_is_free finds that member by name, and overwrites
+         * `problem` with an error that points to it. */
         if (values[BODY_NAME].present && problem->err == ERR_NO_MEMBER)
             name_is_free(cluster, values[BODY_NAME].text, change, problem);
         return false;
@@ -350,13 +352,13 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
     return true;
 }
 
-/* Returns false, with the error in `problem`, if a joining node's TLS certificate does not cover
- * the raft address that it wants to join with.
+/* Returns false, with the error in `problem`, if a join request was sent with a TLS certificate
+ * that does not cover the sender's raft address.
  *
- * A node behind a firewall cannot send its join request.  A member then fetches the request, checks
- * the node's certificate, and sends the request to its own raft port
- * (src/server/bootstrap/question.h).  So if RAFT_ADDR_HEADER names this member as the sender, the
- * certificate must cover this member's address instead. */
+ * The sender is normally the joining node.  But if a firewall keeps that node from connecting, this
+ * member fetches the request from the node and sends it to itself
+ * (src/server/bootstrap/question.h).  RAFT_ADDR_HEADER and the certificate are then this member's
+ * own.  The joining node's certificate was already checked during the fetch. */
 static bool certificate_matches(const struct call *call, const struct member_change *change,
                                 struct problem *problem)
 {

@@ -13,10 +13,10 @@ struct member_query {
     /* While a learner replaces a member, the two may share a name and an address.  The query then
      * means the learner if this flag is set, and otherwise the member that is being replaced. */
     bool prefers_successor;
-    /* A joining node may name the member that it wants to replace.  For such a query, these are the
-     * joining node's own id and address.  Otherwise they are 0 and NULL.  The lookup never returns
-     * the joining node itself.  If several members have the requested name, it returns the member
-     * at `joiner_addr`. */
+    /* The id and the address of a joining node that asks which member it is to replace.  They are 0
+     * and NULL in any other query.  The lookup skips the member `joiner_id`, so that the node does
+     * not find itself.  If several members match `text`, the lookup prefers the one at
+     * `joiner_addr`. */
     raft_id joiner_id;
     const char *joiner_addr;
 };
