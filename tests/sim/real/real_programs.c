@@ -217,8 +217,11 @@ static void done(struct op *op)
 static void spare_other_clients(struct kv_op *op)
 {
     struct slice first = slice_text("c");
-    if (op->scope == SCOPE_PREFIX && op->key.size == 0)
+    if (op->scope == SCOPE_PREFIX && op->key.size == 0) {
+        /* Only the list of a prefix can have a pattern or a delimiter. */
         op->scope = SCOPE_RANGE;
+        op->match = op->delimiter = (struct slice){ 0 };
+    }
     if (op->scope == SCOPE_RANGE && kv_range_contains(op->key, op->end, first))
         op->end = first;
 }
