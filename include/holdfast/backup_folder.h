@@ -10,6 +10,7 @@
 
 #include <holdfast/backup_checksums.h>
 #include <holdfast/backup_file.h>
+#include <holdfast/raft.h>
 
 #include <stdio.h>
 
@@ -21,6 +22,17 @@ struct stored_backup {
     struct backup_position position;
     bool has_entries; /* True if the backup has a folder of log entries. */
 };
+
+/* A file in the folder of log entries of a continuous backup. */
+struct chain_file {
+    raft_index first;
+    raft_index last; /* The index of a finished file's last entry, or 0 for an open file. */
+    char name[BACKUP_NAME_MAX];
+};
+
+struct chain_file chain_file_of(raft_index first, raft_index last);
+/* Fills *out from a file's name.  Returns false if a backup would never use that name. */
+bool chain_file_parse(const char *name, struct chain_file *out);
 
 /* Writes to `out` the file name for a backup that begins at the wall-clock time `now_ms`. */
 int backup_folder_new_name(uint64_t now_ms, char out[BACKUP_NAME_MAX]);

@@ -23,38 +23,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-/* The indexes are padded with zeros, so that `ls` shows the files in order. */
-#define OPEN_NAME "%012" PRIu64 ".open"
-#define FINISHED_NAME "%012" PRIu64 "-%012" PRIu64 ".entries"
-
-enum { FILE_NAME_MAX = 64 };
-
-struct chain_file {
-    raft_index first;
-    raft_index last; /* The index of a finished file's last entry, or 0 for an open file. */
-    char name[FILE_NAME_MAX];
-};
-
-static struct chain_file file_of(raft_index first, raft_index last)
-{
-    struct chain_file file = { .first = first, .last = last };
-    if (last == 0)
-        snprintf(file.name, sizeof file.name, OPEN_NAME, first);
-    else
-        snprintf(file.name, sizeof file.name, FINISHED_NAME, first, last);
-    return file;
-}
-
 /* ---- listing the files */
-
-/* Returns false if the writer would never use this name. */
-static bool parse_name(const char *name, struct chain_file *out)
-{
-    char *rest;
-    raft_index first = strtoull(name, &rest, 10);
-    *out = file_of(first, *rest == '-' ? strtoull(rest + 1, NULL, 10) : 0);
-    return first > 0 && strcmp(out->name, name) == 0;
-}
 
 /* Sorts by the first entry, and puts a finished file before an open one. */
 static int compare_files(const void *one, const void *other)
@@ -78,7 +47,7 @@ static int list_files(const char *path, struct chain_file **out, size_t *n)
         return errno;
     *out = memory_new_array((size_t)n_entries + 1, sizeof **out);
     for (int i = 0; i < n_entries; i++) {
-        if (parse_name(entries[i]->d_name, *out + *n))
+        if (chain_file_parse(entries[i]->d_name, *out + *n))
             *n += 1;
         free(entries[i]);
     }
@@ -118,7 +87,7 @@ __attribute__((format(printf, 3, 4))) static void fail(struct chain_reader *read
  * was writing.  If we had that file mapped, reading past its new end would raise SIGBUS. */
 static int load_file(const char *folder, const char *name, struct blob **out)
 {
-    char path[SUMS_PATH_MAX + FILE_NAME_MAX];
+    char path[SUMS_PATH_MAX + BACKUP_NAME_MAX];
     struct stat status;
     snprintf(path, sizeof path, "%s/%s", folder, name);
     file_user_suspend();
@@ -237,7 +206,7 @@ static raft_index read_files(struct chain_reader *reader, const struct chain_fil
         if (reader->extent->blocks == 0)
             end->index = min_u64(end->index, file->first - 1);
         if (file->first > end->index + 1) {
-            fail(reader, file_of(end->index + 1, file->first - 1).name,
+            fail(reader, chain_file_of(end->index + 1, file->first - 1).name,
                  "is missing, or the files between those entries");
             break;
         }
@@ -333,7 +302,7 @@ static int open_file(struct chain_writer *writer)
     if (writer->fd >= 0)
         return 0;
     const int create = writer->file_bytes == 0 ? O_CREAT : 0;
-    writer->fd = openat(writer->folder_fd, file_of(writer->first, 0).name,
+    writer->fd = openat(writer->folder_fd, chain_file_of(writer->first, 0).name,
                         O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW | create, 0600);
     if (writer->fd >= 0 && ftruncate(writer->fd, (off_t)writer->file_bytes) == 0 &&
         fdatasync(writer->fd) == 0 && fsync(writer->folder_fd) == 0)
@@ -351,8 +320,8 @@ int chain_writer_finish_file(struct chain_writer *writer)
     int code = open_file(writer);
     if (code != 0 || writer->last < writer->first)
         return code;
-    if (renameat(writer->folder_fd, file_of(writer->first, 0).name, writer->folder_fd,
-                 file_of(writer->first, writer->last).name) != 0)
+    if (renameat(writer->folder_fd, chain_file_of(writer->first, 0).name, writer->folder_fd,
+                 chain_file_of(writer->first, writer->last).name) != 0)
         return errno;
     close_file(writer);
     writer->first = writer->last + 1;

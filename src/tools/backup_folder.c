@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -76,10 +77,32 @@ void backup_folder_entries_path(const char *folder, const char *name, char out[S
     snprintf(out, SUMS_PATH_MAX, "%s/%s" ENTRIES_SUFFIX, folder, name);
 }
 
+/* The indexes are padded with zeros, so that `ls` shows the files in order. */
+#define OPEN_NAME "%012" PRIu64 ".open"
+#define FINISHED_NAME "%012" PRIu64 "-%012" PRIu64 ".entries"
+
+struct chain_file chain_file_of(raft_index first, raft_index last)
+{
+    struct chain_file file = { .first = first, .last = last };
+    if (last == 0)
+        snprintf(file.name, sizeof file.name, OPEN_NAME, first);
+    else
+        snprintf(file.name, sizeof file.name, FINISHED_NAME, first, last);
+    return file;
+}
+
+bool chain_file_parse(const char *name, struct chain_file *out)
+{
+    char *rest;
+    raft_index first = strtoull(name, &rest, 10);
+    *out = chain_file_of(first, *rest == '-' ? strtoull(rest + 1, NULL, 10) : 0);
+    return first > 0 && strcmp(out->name, name) == 0;
+}
+
 static int is_entries_file(const struct dirent *entry)
 {
-    return fnmatch("[0-9]*-[0-9]*.entries", entry->d_name, 0) == 0 ||
-           fnmatch("[0-9]*.open", entry->d_name, 0) == 0;
+    struct chain_file file;
+    return chain_file_parse(entry->d_name, &file);
 }
 
 static bool has_entries(const char *folder, const char *name)

@@ -99,6 +99,13 @@ TEST(a_file_is_finished_at_its_age_or_size)
     ck_assert_str_eq(read_chain().fault, "");
     ck_assert_int_eq(truncate(path_of("000000000015.open"), CHAIN_FILE_BYTES_MAX + 1), 0);
     ck_assert_ptr_nonnull(strstr(read_chain().fault, "15.open cannot be read: File too large"));
+
+    /* A file of the user stays, even if its name resembles those of the chain. */
+    fclose(fopen(path_of("2024-notes-1.entries"), "w"));
+    ck_assert_int_eq(backup_folder_remove_entries(folder, backup.name), 0);
+    ck_assert_int_eq(access(path_of("000000000011.open"), F_OK), -1);
+    ck_assert_int_eq(unlink(path_of("2024-notes-1.entries")), 0);
+    ck_assert_int_eq(backup_folder_remove_entries(folder, backup.name), 0);
     remove_chain();
 }
 
