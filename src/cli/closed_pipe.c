@@ -4,6 +4,7 @@
 #include "closed_pipe.h"
 
 #include <holdfast/command_line.h>
+#include <holdfast/thread.h>
 
 #include <errno.h>
 #include <poll.h>
@@ -33,7 +34,7 @@ void closed_pipe_guard_begin(struct closed_pipe_guard *guard)
     /* A failure to create the eventfd or the thread is ignored.  The command then notices a closed
      * pipe only later, when its next write to standard output fails. */
     guard->stop_fd = eventfd(0, EFD_CLOEXEC);
-    if (guard->stop_fd >= 0 && pthread_create(&guard->thread, NULL, await_close, guard) != 0) {
+    if (guard->stop_fd >= 0 && !thread_start(&guard->thread, "closed-pipe", await_close, guard)) {
         close(guard->stop_fd);
         guard->stop_fd = -1;
     }
