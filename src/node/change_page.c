@@ -66,7 +66,7 @@ static bool is_same_format(const struct change_format *a, const struct change_fo
 struct blob *change_page_encode(struct change_page *page, const struct change_format *format,
                                 void *arg)
 {
-    size_t room = CHANGE_PAGE_GROWTH_MAX * page->changes.size + CHANGE_PAGE_EXTRA_BYTES;
+    size_t free_bytes = CHANGE_PAGE_GROWTH_MAX * page->changes.size + CHANGE_PAGE_EXTRA_BYTES;
     int slot = 0;
     for (; slot < CHANGE_PAGE_ENCODINGS_MAX; slot++) {
         struct encoding *stored = atomic_load(&page->encodings[slot]);
@@ -74,10 +74,10 @@ struct blob *change_page_encode(struct change_page *page, const struct change_fo
             break;
         if (is_same_format(&stored->format, format))
             return blob_ref(stored->bytes);
-        room -= stored->bytes->size;
+        free_bytes -= stored->bytes->size;
     }
     struct blob *bytes = format->encode(arg);
-    if (slot == CHANGE_PAGE_ENCODINGS_MAX || bytes->size > room)
+    if (slot == CHANGE_PAGE_ENCODINGS_MAX || bytes->size > free_bytes)
         return bytes;
     struct encoding *encoding = memory_new(sizeof *encoding), *empty = NULL;
     *encoding = (struct encoding){ *format, blob_ref(bytes) };
