@@ -133,20 +133,26 @@ bool donor_discard_unused_copy(const struct process *process, char *why)
  * command does not inherit this node's HOLDFAST_ variables, because it would refuse --discover. */
 static pid_t spawn_restore(const struct options *options)
 {
-    char *argv[] = { program_invocation_name,
-                     (char[]){ "restore" },
-                     (char[]){ "--insecure" }, /* This node checks the protections at its start. */
-                     (char[]){ "--id" },
-                     memory_strdup(options->id),
-                     (char[]){ "--data-dir" },
-                     memory_strdup(options->data_dir),
-                     (char[]){ "--raft-addr" },
-                     memory_strdup(options->raft_addr),
-                     (char[]){ "--http-addr" },
-                     memory_strdup(options->http_addr),
-                     (char[]){ "--" },
-                     memory_strdup(options->restore_from),
-                     NULL };
+    /* --insecure skips the command's check of the protections, which this node makes itself. */
+    const char *const words[] = {
+        program_invocation_name,
+        "restore",
+        "--insecure",
+        "--id",
+        options->id,
+        "--data-dir",
+        options->data_dir,
+        "--raft-addr",
+        options->raft_addr,
+        "--http-addr",
+        options->http_addr,
+        "--",
+        options->restore_from,
+        NULL,
+    };
+    /* posix_spawn never changes the strings, but its parameter lacks the `const`. */
+    char *argv[sizeof words / sizeof words[0]];
+    memcpy(argv, words, sizeof argv);
     size_t n_variables = 0, n_kept = 0;
     while (environ[n_variables] != NULL)
         n_variables++;
@@ -158,8 +164,6 @@ static pid_t spawn_restore(const struct options *options)
     log_flush();
     int code = posix_spawn(&pid, "/proc/self/exe", NULL, NULL, argv, variables);
     free(variables);
-    for (size_t i = 4; i < sizeof argv / sizeof argv[0]; i += 2)
-        free(argv[i]);
     errno = code;
     return code == 0 ? pid : 0;
 }
