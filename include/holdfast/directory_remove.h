@@ -1,4 +1,4 @@
-/* directory_remove.h - deletes a data directory whose data is no longer needed. */
+/* directory_remove.h - deletes directories whose contents are no longer needed. */
 #ifndef HOLDFAST_DIRECTORY_REMOVE_H
 #define HOLDFAST_DIRECTORY_REMOVE_H
 
@@ -10,5 +10,9 @@
  *
  * The blocks of large files are freed in the background, so a running node may call this. */
 MUST_CHECK enum err data_directory_remove(const char *path, char *message);
+
+/* Deletes a directory that this program has made with mkdtemp, with all its contents.  Returns 0 or
+ * an errno.  Starts no thread, so the child of a fork may call this. */
+int temporary_directory_remove(const char *path);
 
 #endif

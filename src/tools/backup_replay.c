@@ -12,6 +12,7 @@
 #include <holdfast/backup_source.h>
 #include <holdfast/command_result.h>
 #include <holdfast/data_directory.h>
+#include <holdfast/directory_remove.h>
 #include <holdfast/entry_block.h>
 #include <holdfast/err.h>
 #include <holdfast/log_record.h>
@@ -26,7 +27,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <inttypes.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -194,19 +194,6 @@ struct scratch {
     int cleaner_fd;
 };
 
-static int remove_one(const char *path, const struct stat *status, int type, struct FTW *walk)
-{
-    (void)status, (void)type, (void)walk;
-    remove(path);
-    return 0;
-}
-
-static void remove_tree(const char *path)
-{
-    enum { DESCRIPTORS = 4 };
-    nftw(path, remove_one, DESCRIPTORS, FTW_DEPTH | FTW_PHYS);
-}
-
 /* Runs in a child process: waits until the parent closes the pipe or exits, and then removes the
  * directory `path`.  Signals are blocked, because Ctrl-C would otherwise kill the child too. */
 static _Noreturn void run_cleaner(const char *path, const int pipe_fds[2])
@@ -217,7 +204,7 @@ static _Noreturn void run_cleaner(const char *path, const int pipe_fds[2])
     sigprocmask(SIG_BLOCK, &all, NULL);
     close(pipe_fds[1]);
     if (read(pipe_fds[0], &byte, 1) == 0)
-        remove_tree(path);
+        temporary_directory_remove(path);
     _exit(0);
 }
 

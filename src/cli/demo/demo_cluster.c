@@ -7,13 +7,13 @@
 
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
+#include <holdfast/directory_remove.h>
 #include <holdfast/shortage.h>
 #include <holdfast/text.h>
 
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <netdb.h>
 #include <signal.h>
 #include <stdio.h>
@@ -367,12 +367,6 @@ static void stop_all(struct demo *demo)
     }
 }
 
-static int remove_one(const char *path, const struct stat *about, int kind, struct FTW *where)
-{
-    (void)about, (void)kind, (void)where;
-    return remove(path);
-}
-
 void demo_close(struct demo *demo, bool ok)
 {
     stop_all(demo);
@@ -383,9 +377,12 @@ void demo_close(struct demo *demo, bool ok)
     demo->n_reserved = 0;
     if (demo->dir[0] == '\0')
         return;
-    if (!demo->dir_is_temporary || !ok)
+    if (!demo->dir_is_temporary || !ok) {
         printf("The data is kept in %s\n", demo->dir);
-    else if (nftw(demo->dir, remove_one, 16, FTW_DEPTH | FTW_PHYS | FTW_MOUNT) == 0)
+        return;
+    }
+    errno = temporary_directory_remove(demo->dir);
+    if (errno == 0)
         printf("The data in %s was removed; use --dir DIR to keep it.\n", demo->dir);
     else
         print_error("cannot remove all of", demo->dir);

@@ -1,4 +1,5 @@
-/* directory_remove.c - deletes a data directory, after renaming it. */
+/* directory_remove.c - deletes a directory with all its contents: a data directory, after
+ * renaming it, or a temporary directory. */
 #include <holdfast/directory_remove.h>
 
 #include "../files.h"
@@ -14,24 +15,45 @@
 enum { OPEN_FOLDERS_MAX = 4 };
 
 /* Called by nftw.  Returns 0, or an errno value, which ends the walk. */
+typedef int remove_fn(const char *path, const struct stat *status, int kind, struct FTW *walk);
+
 static int remove_entry(const char *path, const struct stat *status, int kind, struct FTW *walk)
 {
-    (void)walk;
+    (void)status, (void)kind, (void)walk;
+    return remove(path) == 0 ? 0 : errno;
+}
+
+static int remove_entry_paced(const char *path, const struct stat *status, int kind,
+                              struct FTW *walk)
+{
     /* While the file is open, unlinking it frees no blocks, so files_close_paced can pace that. */
     bool is_file = kind == FTW_F && S_ISREG(status->st_mode);
     int fd = is_file ? open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW) : -1;
-    int code = remove(path) == 0 ? 0 : errno;
+    int code = remove_entry(path, status, kind, walk);
     if (fd >= 0)
         files_close_paced(fd);
     return code;
 }
 
-static enum err remove_tree(const char *path, char *message)
+/* Returns 0 or an errno.  A missing `path` is not an error. */
+static int remove_tree(const char *path, remove_fn *fn, int flags)
 {
-    int code = nftw(path, remove_entry, OPEN_FOLDERS_MAX, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
+    int code = nftw(path, fn, OPEN_FOLDERS_MAX, FTW_DEPTH | FTW_PHYS | flags);
     if (code < 0)
         code = errno;
-    return code == 0 || code == ENOENT ? OK : storage_fail_code(message, code, "delete", path);
+    return code == ENOENT ? 0 : code;
+}
+
+int temporary_directory_remove(const char *path)
+{
+    return remove_tree(path, remove_entry, 0);
+}
+
+static enum err remove_renamed(const char *path, char *message)
+{
+    /* FTW_MOUNT spares any file system that an operator has mounted inside the directory. */
+    int code = remove_tree(path, remove_entry_paced, FTW_MOUNT);
+    return code == 0 ? OK : storage_fail_code(message, code, "delete", path);
 }
 
 enum err data_directory_remove(const char *path, char *message)
@@ -40,7 +62,7 @@ enum err data_directory_remove(const char *path, char *message)
     int lock, code = 0;
     if (snprintf(doomed, sizeof doomed, "%s.deleting", path) >= (int)sizeof doomed)
         return storage_fail_code(message, ENAMETOOLONG, "delete", path);
-    enum err err = remove_tree(doomed, message);
+    enum err err = remove_renamed(doomed, message);
     if (err != OK || access(path, F_OK) != 0)
         return err;
     err = directory_lock(path, &lock, message);
@@ -50,6 +72,6 @@ enum err data_directory_remove(const char *path, char *message)
         code = errno;
     close(lock);
     files_sync(&code, doomed, "..");
-    return code == 0 ? remove_tree(doomed, message)
+    return code == 0 ? remove_renamed(doomed, message)
                      : storage_fail_code(message, code, "delete", path);
 }
