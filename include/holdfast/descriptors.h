@@ -1,6 +1,6 @@
 /* descriptors.h - divides the process's limit on file descriptors among client connections, peer
  * connections and the node's own files.  It also has helpers for the standard descriptors and for
- * complete writes. */
+ * complete reads and writes. */
 #ifndef HOLDFAST_DESCRIPTORS_H
 #define HOLDFAST_DESCRIPTORS_H
 
@@ -51,5 +51,8 @@ void descriptors_occupy_standard(void);
 /* Writes all of `data`, continuing after short writes and signals.  Returns the number of bytes
  * written.  If that is less than `size`, errno says why. */
 size_t descriptors_write_all(int fd, const void *data, size_t size);
+/* Reads `size` bytes at `offset`, and sets *got to the number read, which is smaller only at the
+ * end of the file.  Returns 0 or an errno. */
+int descriptors_read_at(int fd, void *out, size_t size, uint64_t offset, size_t *got);
 
 #endif

@@ -85,3 +85,19 @@ size_t descriptors_write_all(int fd, const void *data, size_t size)
     }
     return written;
 }
+
+int descriptors_read_at(int fd, void *out, size_t size, uint64_t offset, size_t *got)
+{
+    *got = 0;
+    while (*got < size) {
+        ssize_t part = pread(fd, (unsigned char *)out + *got, size - *got, (off_t)(offset + *got));
+        if (part < 0 && errno == EINTR)
+            continue;
+        if (part < 0)
+            return errno;
+        if (part == 0)
+            break;
+        *got += (size_t)part;
+    }
+    return 0;
+}

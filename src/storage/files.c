@@ -275,22 +275,6 @@ int files_write_paced(int fd, const void *data, size_t size, uint64_t offset)
     return paced_flush_start(fd);
 }
 
-int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got)
-{
-    *got = 0;
-    while (*got < size) {
-        ssize_t part = pread(fd, (unsigned char *)out + *got, size - *got, (off_t)(offset + *got));
-        if (part < 0 && errno == EINTR)
-            continue;
-        if (part < 0)
-            return errno;
-        if (part == 0)
-            break;
-        *got += (size_t)part;
-    }
-    return 0;
-}
-
 bool files_has_environment(const char *path, const char *name)
 {
     char file[ENV_PATH_MAX];

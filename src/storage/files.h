@@ -70,9 +70,6 @@ int files_write(int fd, const void *data, size_t size, uint64_t offset);
 /* Works like files_write, for a large file that is written from start to end.  After each MiB it
  * waits for the disk, so that an fdatasync of the Raft log never queues behind much data. */
 int files_write_paced(int fd, const void *data, size_t size, uint64_t offset);
-/* Reads `size` bytes at `offset`, and sets *got to the number read, which is smaller only at the
- * end of the file.  Returns 0 or an errno. */
-int files_read(int fd, void *out, size_t size, uint64_t offset, size_t *got);
 
 /* Returns true if the directory "<path>/<name>" contains an LMDB data file. */
 bool files_has_environment(const char *path, const char *name);

@@ -100,15 +100,10 @@ static int load_file(const char *folder, const char *name, struct blob **out)
     if (code == 0 && status.st_size > CHAIN_FILE_BYTES_MAX)
         code = EFBIG;
     struct blob *blob = blob_new(code == 0 ? (size_t)status.st_size : 0);
-    for (size_t done = 0; code == 0 && done < blob->size;) {
-        ssize_t got = read(fd, blob->data + done, blob->size - done);
-        if (got < 0)
-            code = errno;
-        else if (got == 0)
-            blob->size = done;
-        else
-            done += (size_t)got;
-    }
+    size_t got = 0;
+    if (code == 0)
+        code = descriptors_read_at(fd, blob->data, blob->size, 0, &got);
+    blob->size = got;
     close(fd);
     *out = blob;
     return code;

@@ -8,12 +8,12 @@
  * A page that is not a meta page may be referenced only once, by a tree or by the free list. */
 #include "page_check.h"
 
-#include "../files.h"
 #include "../writer_thread.h"
 #include "lmdb_numbers.h"
 #include "page_format.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/descriptors.h>
 
 #include <lmdb.h>
 #include <stdint.h>
@@ -66,7 +66,7 @@ struct walk {
 static bool read_at(struct check *check, uint64_t page, size_t offset, void *out, size_t size)
 {
     size_t got;
-    if (files_read(check->fd, out, size, page * check->page_size + offset, &got) != 0)
+    if (descriptors_read_at(check->fd, out, size, page * check->page_size + offset, &got) != 0)
         check->io_failed = true;
     return !check->io_failed && got == size;
 }

@@ -21,6 +21,7 @@
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
+#include <holdfast/descriptors.h>
 #include <holdfast/log.h>
 #include <holdfast/row_stream.h>
 #include <holdfast/snapshot_store.h>
@@ -214,7 +215,7 @@ enum err outgoing_read(struct outgoing *out, struct snapshot_job *job)
     struct slice part;
     size_t got = 0;
     if (out->state == NULL)
-        files_read(out->fd, bytes->data, bytes->size, job->offset, &got);
+        descriptors_read_at(out->fd, bytes->data, bytes->size, job->offset, &got);
     else
         for (; got < bytes->size && outgoing_peek(out, job->offset + got, &part) == OK;
              got += part.size)

@@ -4,6 +4,8 @@
 
 #include "../files.h"
 
+#include <holdfast/descriptors.h>
+
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -69,7 +71,7 @@ enum err snapshot_progress_read(const char *path, struct snapshot_progress *out)
     int fd = files_open(path, INFO_FILE, O_RDONLY);
     if (fd < 0)
         return errno == ENOENT || errno == ENOTDIR ? ERR_NOT_FOUND : ERR_IO;
-    int code = files_read(fd, text, sizeof text - 1, 0, &size);
+    int code = descriptors_read_at(fd, text, sizeof text - 1, 0, &size);
     close(fd);
     text[size] = '\0';
     if (code != 0)
