@@ -3,9 +3,11 @@
  *
  * Each client that holds some of the resource is in two red-black trees.  One tree is ordered by
  * client, for lookups.  The other is ordered by amount, to find the largest holder. */
-#include <holdfast/blob.h>
 #include <holdfast/budget.h>
+
+#include <holdfast/blob.h>
 #include <holdfast/panic.h>
+#include <holdfast/rb_tree.h>
 
 #include <stdlib.h>
 #include <sys/param.h>
@@ -39,10 +41,8 @@ static int compare_amounts(const struct budget_holder *a, const struct budget_ho
     return a->held > b->held ? 1 : -1;
 }
 
-RB_GENERATE_INTERNAL(budget_clients, budget_holder, by_client, compare_clients,
-                     static __attribute__((unused)))
-RB_GENERATE_INTERNAL(budget_amounts, budget_holder, by_amount, compare_amounts,
-                     static __attribute__((unused)))
+RB_GENERATE_PRIVATE(budget_clients, budget_holder, by_client, compare_clients)
+RB_GENERATE_PRIVATE(budget_amounts, budget_holder, by_amount, compare_amounts)
 
 static struct budget_holder *find(struct budget *budget, uint64_t client)
 {

@@ -18,6 +18,7 @@
  * So these rows change only once the entry is complete, in idempotency_applied, and never in
  * idempotency_find. */
 #include "idempotency.h"
+
 #include "mvcc/tables.h"
 #include "mvcc/work.h"
 #include "statemachine_private.h"
@@ -31,6 +32,7 @@
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
 #include <holdfast/raft.h>
+#include <holdfast/rb_tree.h>
 #include <holdfast/row_charge.h>
 #include <holdfast/slice.h>
 #include <holdfast/state_store.h>
@@ -83,11 +85,8 @@ static int compare_ends(const struct saved_result *a, const struct saved_result 
     return compare_keys(a, b);
 }
 
-/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so we pass the attributes for static
- * functions to RB_GENERATE_INTERNAL ourselves. */
-#define STATIC_UNUSED static __attribute__((unused))
-RB_GENERATE_INTERNAL(results_by_key, saved_result, by_key, compare_keys, STATIC_UNUSED)
-RB_GENERATE_INTERNAL(results_by_end, saved_result, by_end, compare_ends, STATIC_UNUSED)
+RB_GENERATE_PRIVATE(results_by_key, saved_result, by_key, compare_keys)
+RB_GENERATE_PRIVATE(results_by_end, saved_result, by_end, compare_ends)
 
 /* ---- the clock by which stored results expire */
 

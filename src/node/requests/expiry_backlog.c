@@ -12,6 +12,7 @@
 #include <holdfast/command.h>
 #include <holdfast/err.h>
 #include <holdfast/kv.h>
+#include <holdfast/rb_tree.h>
 #include <holdfast/slice.h>
 
 #include <stdlib.h>
@@ -47,7 +48,7 @@ static int compare_runs(const struct sorted_run *a, const struct sorted_run *b)
     return order != 0 ? order : ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
 }
 
-RB_GENERATE_INTERNAL(sorted_runs, sorted_run, link, compare_runs, static __attribute__((unused)))
+RB_GENERATE_PRIVATE(sorted_runs, sorted_run, link, compare_runs)
 
 static void free_runs(struct expiry_backlog *backlog)
 {

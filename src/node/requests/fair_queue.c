@@ -3,6 +3,7 @@
 #include "fair_queue.h"
 
 #include <holdfast/blob.h>
+#include <holdfast/rb_tree.h>
 
 #include <stdlib.h>
 
@@ -18,8 +19,7 @@ static int compare_clients(const struct client_queue *a, const struct client_que
     return (a->client > b->client) - (a->client < b->client);
 }
 
-RB_GENERATE_INTERNAL(client_tree, client_queue, by_client, compare_clients,
-                     static __attribute__((unused)))
+RB_GENERATE_PRIVATE(client_tree, client_queue, by_client, compare_clients)
 
 void fair_queue_init(struct fair_queue *queue)
 {

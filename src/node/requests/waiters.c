@@ -31,6 +31,7 @@
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/memory_limit.h>
+#include <holdfast/rb_tree.h>
 #include <holdfast/slice.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_auth.h>
@@ -151,11 +152,8 @@ static int compare_times(const struct waiter *a, const struct waiter *b)
     return (a->sequence > b->sequence) - (a->sequence < b->sequence);
 }
 
-/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so we pass the attributes for static
- * functions to RB_GENERATE_INTERNAL ourselves. */
-#define STATIC_UNUSED static __attribute__((unused))
-RB_GENERATE_INTERNAL(line_tree, line, by_condition, compare_lines, STATIC_UNUSED)
-RB_GENERATE_INTERNAL(waiter_tree, waiter, by_time, compare_times, STATIC_UNUSED)
+RB_GENERATE_PRIVATE(line_tree, line, by_condition, compare_lines)
+RB_GENERATE_PRIVATE(waiter_tree, waiter, by_time, compare_times)
 
 void waiters_start(struct node *node)
 {

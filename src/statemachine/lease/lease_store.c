@@ -39,6 +39,7 @@
 #include <holdfast/lock_key.h>
 #include <holdfast/permission_checks.h>
 #include <holdfast/raft.h>
+#include <holdfast/rb_tree.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>
@@ -113,13 +114,10 @@ static int compare_renewals(const struct stored_lease *a, const struct stored_le
     return one != other ? (one > other) - (one < other) : compare_ids(a, b);
 }
 
-/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so use RB_GENERATE_INTERNAL and pass it
- * these attributes. */
-#define STATIC_UNUSED static __attribute__((unused))
-RB_GENERATE_INTERNAL(leases_by_id, stored_lease, by_id, compare_ids, STATIC_UNUSED)
-RB_GENERATE_INTERNAL(leases_by_due, stored_lease, by_due, compare_due, STATIC_UNUSED)
-RB_GENERATE_INTERNAL(leases_by_renewal, stored_lease, by_renewal, compare_renewals, STATIC_UNUSED)
-RB_GENERATE_INTERNAL(unused_leases, stored_lease, unused, compare_ids, STATIC_UNUSED)
+RB_GENERATE_PRIVATE(leases_by_id, stored_lease, by_id, compare_ids)
+RB_GENERATE_PRIVATE(leases_by_due, stored_lease, by_due, compare_due)
+RB_GENERATE_PRIVATE(leases_by_renewal, stored_lease, by_renewal, compare_renewals)
+RB_GENERATE_PRIVATE(unused_leases, stored_lease, unused, compare_ids)
 
 /* ---- rows */
 

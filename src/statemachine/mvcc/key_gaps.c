@@ -3,6 +3,8 @@
  * starts at or before that key. */
 #include "key_gaps.h"
 
+#include <holdfast/rb_tree.h>
+
 #include <stdlib.h>
 
 struct key_gap {
@@ -17,9 +19,7 @@ static int compare_gaps(const struct key_gap *a, const struct key_gap *b)
     return slice_compare(a->after, b->after);
 }
 
-/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so this line spells out what it
- * does. */
-RB_GENERATE_INTERNAL(key_gaps, key_gap, link, compare_gaps, static __attribute__((unused)))
+RB_GENERATE_PRIVATE(key_gaps, key_gap, link, compare_gaps)
 
 /* Records that the table has no row strictly between the keys `after` and `end`.  The new gap takes
  * over the caller's references to both keys. */

@@ -10,6 +10,7 @@
 #include <holdfast/blob.h>
 #include <holdfast/limits.h>
 #include <holdfast/panic.h>
+#include <holdfast/rb_tree.h>
 #include <holdfast/row_charge.h>
 
 #include <stdlib.h>
@@ -43,9 +44,7 @@ static inline int node_compare(const struct buffer_node *a, const struct buffer_
     return (a->key_size > b->key_size) - (a->key_size < b->key_size);
 }
 
-/* RB_GENERATE_STATIC does not compile with libbsd on Linux, so this line spells out what it
- * does. */
-RB_GENERATE_INTERNAL(buffer_tree, buffer_node, link, node_compare, static __attribute__((unused)))
+RB_GENERATE_PRIVATE(buffer_tree, buffer_node, link, node_compare)
 
 static uint64_t head_word(struct slice key, size_t from)
 {

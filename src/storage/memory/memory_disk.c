@@ -15,6 +15,7 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/panic.h>
 #include <holdfast/random.h>
+#include <holdfast/rb_tree.h>
 
 #include <stdlib.h>
 #include <string.h>
@@ -129,9 +130,7 @@ static int row_compare(const struct memory_row *a, const struct memory_row *b)
     return slice_compare(a->key, b->key);
 }
 
-/* This line is the expansion of libbsd's RB_GENERATE_STATIC.  That macro does not compile on Linux,
- * because it uses another macro that libbsd's header does not define there. */
-RB_GENERATE_INTERNAL(memory_table, memory_row, node, row_compare, static __attribute__((unused)))
+RB_GENERATE_PRIVATE(memory_table, memory_row, node, row_compare)
 
 struct memory_row *memory_table_seek(struct memory_table *table, struct slice key)
 {

@@ -40,6 +40,7 @@
 #include <holdfast/kv.h>
 #include <holdfast/limits.h>
 #include <holdfast/op.h>
+#include <holdfast/rb_tree.h>
 #include <holdfast/slice.h>
 
 #include <src/api/etcd/etcd.pb-c.h>
@@ -147,7 +148,7 @@ static int compare_ids(const struct watcher *a, const struct watcher *b)
     return (a->format.watch_id > b->format.watch_id) - (a->format.watch_id < b->format.watch_id);
 }
 
-RB_GENERATE_INTERNAL(watcher_tree, watcher, by_id, compare_ids, static __attribute__((unused)))
+RB_GENERATE_PRIVATE(watcher_tree, watcher, by_id, compare_ids)
 
 static struct watching *watching_of(const struct watcher *watcher)
 {
