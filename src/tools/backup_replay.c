@@ -216,6 +216,8 @@ static int scratch_create(struct scratch *scratch, const char *parent)
     if (pipe2(pipe_fds, O_CLOEXEC) != 0)
         return errno;
     bool exists = mkdtemp(scratch->path) != NULL;
+    /* Flush before the fork, or the child would inherit a copy of the buffered output. */
+    fflush(NULL);
     scratch->cleaner = exists ? fork() : -1;
     if (scratch->cleaner == 0)
         run_cleaner(scratch->path, pipe_fds);
