@@ -3,6 +3,7 @@ are restored from its folder, and compared with the changes that the watchers ha
 import shutil
 
 from support.chaos_cluster import seeded
+from support.cluster import wait_for
 from support.commands import run
 from support.follower import Follower, covered, exported, field
 
@@ -33,6 +34,8 @@ class Backup:
 
     def __enter__(self):
         self.start()
+        # On a slow machine the faults could otherwise keep the first download from ending until the run is over.
+        wait_for("the first full backup is saved", self.follower.chains, 60)
         return self
 
     def __exit__(self, *_):
