@@ -89,7 +89,7 @@ static unsigned default_mode(void)
 {
     mode_t mask = umask(S_IRWXG | S_IRWXO);
     umask(mask);
-    return DEFFILEMODE & ~mask;
+    return (S_IRUSR | S_IWUSR | S_IRGRP | S_IWGRP | S_IROTH | S_IWOTH) & ~mask;
 }
 
 bool checksums_write(const char *file, const char *sha256, char *why)
