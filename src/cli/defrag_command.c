@@ -210,10 +210,16 @@ static void find_targets(struct run *run, const struct holdfast_result *info)
     } else {
         int scheme_size = (int)strcspn(info->node, ":");
         for (size_t i = 0; i < info->n_members && n < HOLDFAST_NODES_MAX; i++) {
-            if (strcmp(info->members[i].role, "witness") == 0)
+            const struct holdfast_member *member = &info->members[i];
+            if (strcmp(member->role, "witness") == 0)
                 continue;
+            /* A new member announces its client address only when it has started and joined. */
+            if (member->http_addr[0] == '\0') {
+                skip(run, member->raft_addr, "it has not joined the cluster yet");
+                continue;
+            }
             snprintf(urls[n], sizeof urls[0], "%.*s://%s", scheme_size, info->node,
-                     info->members[i].http_addr);
+                     member->http_addr);
             n++;
         }
     }

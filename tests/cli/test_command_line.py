@@ -316,6 +316,15 @@ class Timeouts(unittest.TestCase):
 
 
 class Outage(unittest.TestCase):
+    def test_defrag_skips_a_member_that_was_added_but_never_started(self):
+        with Cluster(1) as cluster:
+            environment = {"HOLDFAST_ENDPOINTS": cluster.wait_announced().url}
+            address = f"127.0.0.1:{cluster.ports.take()}"
+            self.assertEqual(run("member", "add", address, environment=environment)[0], 0)
+            code, out, err = run("defrag", environment=environment)
+            self.assertEqual((code, err), (3, f"{address}: skipped, because it has not joined the cluster yet; see: holdfast doctor\n"))
+            self.assertIn("node1: from ", out)
+
     def test_commands_report_a_lost_quorum_and_a_lost_cluster(self):
         with Cluster(2) as cluster:
             cluster.wait_announced()
