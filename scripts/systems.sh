@@ -98,7 +98,7 @@ check_static() {
     local folder=$1
     shift
     [ "$(id -u)" = 0 ] || die "the tests of the static program need root, to give it an empty root directory"
-    if ! "$top/scripts/static" "${common_flags[@]}" || ! configure_shared_build; then
+    if ! (cd "$top" && tests/platforms/follow_install_guide.sh static "${common_flags[@]}") || ! configure_shared_build; then
         failed=$((failed + 1))
         return 0
     fi

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A test runs every block of commands in docs/operations and docs/etcd.
+"""A test runs every block of commands in the README and in docs/.
 
 A test takes all blocks under a heading at once, by a call such as `follow(PAGE, "Heading", ...)` or `blocks(PAGE, "Heading")`.
 So this rule checks that each heading with commands is named, after its page, in a call of some test.  A test that instead goes
@@ -10,12 +10,12 @@ import re
 
 import sources
 
-FOLDERS = ["docs/operations", "docs/etcd"]
+# The tests in tests/docs go through all blocks of these pages, and fail for a new page that they do not know.
+CHECKED_BY_TESTS = "docs/tutorial.md", "docs/about/performance.md", "docs/recipes/", "docs/clients/"
+# The blocks of these pages are diagrams, formats and excerpts of the code.
+FOR_DEVELOPERS = "docs/ARCHITECTURE.md", "docs/internals/"
 # The commands that no test runs from the page's text, with the reasons.
 EXCEPTIONS = {
-    ("docs/operations/install.md", "Build a Debian package"): "changes the machine; `scripts/check --deb` does it in a copy",
-    ("docs/operations/install.md", "Build a static program"): "changes the machine; `scripts/check --static` runs the script",
-    ("docs/operations/install.md", "Build with make"): "changes the machine; `scripts/check --distcheck` installs elsewhere",
     ("docs/operations/kubernetes.md", "Build the image"): "needs a registry; `scripts/check --kubernetes` builds the same image",
 }
 # One scan finds both parts, so a line that begins with # inside a block is never taken for a heading.
@@ -49,13 +49,14 @@ def shell_calls(text):
 
 def check(top, exceptions):
     """The complaints, and the number of pages."""
-    pages = sources.files(top, [folder for folder in FOLDERS if os.path.isdir(os.path.join(top, folder))], (".md",))
+    pages = [page for page in ["README.md", *sources.files(top, ["docs"], (".md",))]
+             if os.path.exists(os.path.join(top, page)) and not page.startswith(CHECKED_BY_TESTS + FOR_DEVELOPERS)]
     sections = [(page, heading) for page in pages
                 for heading in headings_with_commands("\n".join(sources.lines_of(top, page)) + "\n")]
     tested = set()
     for path in sources.files(top, ["tests"], (".py", ".sh")):
         text = "\n".join(sources.lines_of(top, path))
-        if path.startswith("tests/lint/") or not any(folder in text for folder in FOLDERS):
+        if path.startswith("tests/lint/") or not any(page in text for page in pages):
             continue
         for arguments in (python_calls if path.endswith(".py") else shell_calls)(text):
             tested.update((arguments[0], heading) for heading in arguments[1:])

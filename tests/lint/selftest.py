@@ -291,6 +291,7 @@ class DocCommands(unittest.TestCase):
                 ({"tests/a.sh": f'follow "{page}" "One"'}, [(page, "Two")], 0),
                 ({"tests/a.py": f'assert not Page("{page}").unused()'}, [], 0),
                 ({"tests/a.py": f'follow("{page}", "One")\nfollow("docs/etcd/b.md", "Two")'}, [], 1),
+                ({"tests/a.py": f'follow("{page}", "One", "Two")', "README.md": text, "docs/new/b.md": text}, [], 4),
                 ({"tests/a.py": f'follow("{page}", "One", "Two")'}, [(page, "Two"), (page, "Gone")], 2)):
             tree = Tree(**{page: text, **files})
             self.assertEqual(len(doc_commands.check(tree.top, exceptions)[0]), count, files)

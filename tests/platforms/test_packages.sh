@@ -17,8 +17,8 @@ build() {
     rm -rf "$folder/holdfast-$version"
     mkdir -p "$folder/holdfast-$version"
     (cd "$top" && git ls-files -z | tar -c --null -T -) | tar -x -C "$folder/holdfast-$version"
-    (cd "$folder/holdfast-$version" && dpkg-buildpackage -us -uc -b) >"$folder/build.log" 2>&1 ||
-        fail "dpkg-buildpackage failed, see $folder/build.log"
+    (cd "$folder/holdfast-$version" && "$top/tests/platforms/follow_install_guide.sh" deb) >"$folder/build.log" 2>&1 ||
+        fail "the commands of the install guide failed, see $folder/build.log"
 }
 
 check_packages() {

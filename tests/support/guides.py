@@ -78,7 +78,7 @@ class ReadmeCluster(Cluster):
 
     def __init__(self, commands=None):
         super().__init__(0, environment={**STABLE_LEADER, "PATH": PATH})
-        self.commands = commands or blocks("README.md", "Start three nodes")[0]
+        self.commands = commands or "".join(blocks("README.md", "Start three nodes"))
         self.free_ports = {}
         self.wrapper = ["env", "-C", self.directory]
         os.symlink(os.path.abspath(PROGRAM), os.path.join(self.directory, "holdfast"))

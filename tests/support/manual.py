@@ -4,7 +4,7 @@ nodes that a block starts, and compares what the commands print with the output 
     with PracticeCluster() as cluster:
         cluster.follow("docs/operations/add-node.md", "Start the new node", "Check the result")
 
-tests/lint/doc_commands.py fails if one of those pages has commands under a heading that no test names."""
+tests/lint/doc_commands.py fails if a page has commands under a heading that no test names."""
 import re
 import time
 
