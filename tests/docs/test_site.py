@@ -28,6 +28,8 @@ return [...article.querySelectorAll(":not(pre *, table:not([class]), table:not([
     .filter(e => beyond(e) || overflows(e)).map(e => e.outerHTML.slice(0, 200))"""
 TABLES_SCROLL = """const boxes = [...document.querySelectorAll("article table")].map(e => e.closest(".md-typeset__scrollwrap"));
 return boxes.length > 0 && boxes.every(box => box?.getBoundingClientRect().right <= innerWidth)"""
+CRAMPED_CELLS = """return [...document.querySelectorAll("article td")]
+    .filter(cell => cell.textContent.length > 40 && cell.offsetWidth < 0.45 * innerWidth).map(cell => cell.textContent)"""
 
 
 def setUpModule():
@@ -108,6 +110,7 @@ class Site(unittest.TestCase):
             browser.open((self.site / "about/why.html").as_uri())
             wait_for("each table is in a box that scrolls", lambda: browser.run(TABLES_SCROLL))
             self.keep_picture(browser, "site-phone.png")
+            self.assertEqual(browser.run(CRAMPED_CELLS), [], "a wide table scrolls, rather than squeezing its columns")
             self.assertNotEqual(browser.run(TOO_WIDE, f"<p><nobr>{'wide ' * 20}</nobr></p>"), [], "the check notices a long line")
             for name in self.pages:
                 if not name.startswith("source/tests/"): # these are each a single block of code, like the examples
