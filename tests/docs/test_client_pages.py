@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands and programs of docs/clients print what the pages show.
+"""The commands and programs of docs/clients print what the pages show, and the example of libholdfast(3) works.
 
 tests/client/test_python.py and test_javascript.py run the two sections named "Install"."""
 import glob
@@ -12,6 +12,7 @@ import unittest
 
 from support import ram_disk
 from support.cluster import PATIENCE, PROGRAM, PYTHON_CLIENT, TOP, Cluster, main, wait_for
+from support.examples import examples_section
 from support.guides import PATH, Page, ReadmeCluster, assert_shows, file_name
 
 BUILD = os.path.abspath(os.environ.get("top_builddir", "."))
@@ -104,10 +105,16 @@ class ClientPages(unittest.TestCase):
         sanitizers = " ".join(set(re.findall(r"-fsanitize=(?!fuzzer)[\w,]+", makefile)))
         os.symlink(f"{TOP}/include", f"{self.cluster.directory}/include")
         os.symlink(f"{BUILD}/.libs", f"{self.cluster.directory}/lib")
-        self.check_section(self.open_page("c"), "Write and read a key", f"""
+        preamble = f"""
             cc() {{ command {compiler} -Wall -Werror {sanitizers} "$@"; }}
             pkg-config() {{ echo -Iinclude -Llib -lholdfast; }}
-            export LD_LIBRARY_PATH=lib\n""")
+            export LD_LIBRARY_PATH=lib\n"""
+        self.check_section(self.open_page("c"), "Write and read a key", preamble)
+
+        statements = examples_section("man/libholdfast.3").replace("db1,db2,db3", "localhost:8001")
+        program = f"#include <err.h>\n#include <holdfast/client.h>\nint main(void)\n{{\n{statements}}}\n"
+        self.assertEqual(self.cluster.paste(f"""{preamble}cat > manual.c <<'END'\n{program}END
+            cc -o manual manual.c $(pkg-config) && ./manual && holdfast get hello"""), "world\n")
 
     def test_errors(self):
         page = self.open_page("errors")
