@@ -17,6 +17,7 @@
 #include <holdfast/data_directory.h>
 #include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
+#include <holdfast/directory_remove.h>
 #include <holdfast/err.h>
 #include <holdfast/file_user.h>
 #include <holdfast/kv.h>
@@ -39,6 +40,7 @@
 #include <holdfast/storage.h>
 #include <holdfast/text.h>
 #include <holdfast/tools.h>
+#include <holdfast/unused_restore.h>
 #include <holdfast/values.h>
 #include <holdfast/when.h>
 
@@ -328,6 +330,22 @@ static int open_backup(const char *path, struct restore *restore)
                                                                                : EXIT_STATUS_USAGE;
 }
 
+/* If `path` is the unused result of an earlier restore, deletes it if `again` is set, and otherwise
+ * refuses it.  Any other directory is left to data_directory_announce_restore. */
+static int clear_earlier_restore(const char *path, bool again)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    struct identity identity;
+    if (!directory_is_unused_restore(path, &identity))
+        return EXIT_STATUS_OK;
+    if (!again)
+        return usage_error("the directory %s already holds a node: an earlier restore has created "
+                           "it, and it has never been started; to replace it, add --again",
+                           path);
+    enum err err = data_directory_remove(path, message);
+    return err == OK ? EXIT_STATUS_OK : refuse_directory(err, message);
+}
+
 static int run(struct options *options, const struct new_cluster_flags *flags, const char *backup,
                struct backup_source *source)
 {
@@ -342,10 +360,13 @@ static int run(struct options *options, const struct new_cluster_flags *flags, c
         return status;
     if (!server_first_members(options, &config, why))
         return usage_error("%s", why);
+    server_data_path(options, path, sizeof path);
+    status = clear_earlier_restore(path, flags->again);
+    if (status != EXIT_STATUS_OK)
+        return status;
     /* Create the marker file for an unfinished restore before verifying the backup, which can take
      * minutes.  If the command is interrupted meanwhile, that file keeps the node from starting
      * with no data. */
-    server_data_path(options, path, sizeof path);
     enum err err = data_directory_announce_restore(path, &announcement, message);
     if (err != OK)
         return refuse_directory(err, message);

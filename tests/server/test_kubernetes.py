@@ -157,8 +157,10 @@ class Kubernetes(unittest.TestCase):
         # The operator's copy does nothing to a running cluster.  After a loss, it goes before the newest moment.
         donor.launch([*stand_by, f"--restore-from={folder}/backups"])
         wait_for("the donor stands by", lambda: "standing by" in donor.log())
-        self.assertEqual(command(*restore_old).returncode, 0)
+        self.assertEqual(command("restore", f"{folder}/backups", *own).returncode, 0)
         wait_for("the donor has seen the copy", lambda: "found a restored copy" in donor.log())
+        self.assertIn("add --again", command(*restore_old).stderr)
+        self.assertEqual(command(*restore_old, "--again").returncode, 0)
         self.assertEqual(ask(pods[1], "GET", "/kv/a?raw").body, b"new")
         # Two pods ask the third in vain to admit them.  They must notice when that pod has lost its volume too.
         self.lose_volumes(pods[1:])
@@ -190,6 +192,7 @@ class Kubernetes(unittest.TestCase):
         wait_for("the pod joins the others", lambda: "now a voter" in pods[2].log(), 60)
         self.assertEqual(ask(pods[2], "GET", "/kv/a?raw").body, b"new")
         donor.kill()
+        self.assertIn("already holds a node", command(*restore_old, "--again").stderr, "a node has run on that copy")
         shutil.rmtree(donor.data)
 
         # Deleting the marker permits an empty cluster.

@@ -15,22 +15,19 @@
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
-#include <holdfast/data_directory.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/directory_remove.h>
-#include <holdfast/directory_scan.h>
 #include <holdfast/err.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/member_change.h>
-#include <holdfast/meta_table.h>
 #include <holdfast/node.h>
 #include <holdfast/op.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
-#include <holdfast/readonly.h>
 #include <holdfast/slice.h>
 #include <holdfast/storage.h>
+#include <holdfast/unused_restore.h>
 #include <holdfast/values.h>
 
 #include <errno.h>
@@ -76,52 +73,11 @@ enum donor_action donor_decide(const struct donor_facts *facts)
 
 /* ---- the copy */
 
-struct copy_rows {
-    char term[META_TEXT_MAX], base_term[META_TEXT_MAX];
-    bool has_configuration;
-};
-
-static bool on_meta_row(void *arg, struct slice key, struct slice text)
-{
-    struct copy_rows *rows = arg;
-    const char *bytes = text.data;
-    if (slice_equal(key, slice_text("term")))
-        snprintf(rows->term, sizeof rows->term, "%.*s", (int)text.size, bytes);
-    else if (slice_equal(key, slice_text("base_term")))
-        snprintf(rows->base_term, sizeof rows->base_term, "%.*s", (int)text.size, bytes);
-    else if (slice_equal(key, slice_text("configuration")))
-        rows->has_configuration = true;
-    return true;
-}
-
-/* Returns true if `holdfast restore` has created `path`, and no node has stored anything there
- * since.  Such a directory holds nothing that the backup lacks.  `identity` then has the time of
- * the restore.
- *
- * After a restore, the log's `term` equals its `base_term`, and the state has no configuration.  A
- * node raises `term` before it stores its first entry.  Compacting the log can make the two terms
- * equal again, but by then the node has written a configuration to the state. */
-static bool is_unused_copy(const char *path, struct identity *identity)
-{
-    char message[STORAGE_MESSAGE_MAX];
-    struct directory_scan scan;
-    struct copy_rows rows = { .has_configuration = false };
-    if (directory_scan(path, &scan, message) != OK || scan.running || scan.restoring ||
-        data_directory_identity(path, identity, message) != OK)
-        return false;
-    directory_scan_rows(path, READONLY_LOG, on_meta_row, &rows);
-    directory_scan_rows(path, READONLY_STATE, on_meta_row, &rows);
-    bool is_restored_alone = identity->lineage.founded_ms != 0 && identity->recovered_at == 0 &&
-                             strcmp(identity->members, identity->raft_addr) == 0;
-    return is_restored_alone && !rows.has_configuration && rows.term[0] != '\0' &&
-           strcmp(rows.term, rows.base_term) == 0;
-}
-
 bool donor_discard_unused_copy(const struct process *process, char *why)
 {
     char message[STORAGE_MESSAGE_MAX];
     struct identity identity;
-    if (!is_unused_copy(process->path, &identity))
+    if (!directory_is_unused_restore(process->path, &identity))
         return true;
     if (data_directory_remove(process->path, message) != OK)
         return reject(why, "%s", message);
@@ -223,7 +179,7 @@ static bool await_loss(struct process *process, struct discoverer *discoverer)
         server_reload_tls(process, false, NULL);
         const struct round *round = discoverer_ask(discoverer, why);
         donor_note_round(&facts, round != NULL ? round : &no_answers, (uint32_t)options->expect);
-        facts.has_copy = is_unused_copy(process->path, &copy);
+        facts.has_copy = directory_is_unused_restore(process->path, &copy);
         facts.copy_age_ms = saturating_sub(clock_wall_ms(), copy.lineage.founded_ms);
         facts.may_restore =
             options->restore_from[0] != '\0' && clock_monotonic_ms() >= restore_from_ms;
