@@ -14,6 +14,7 @@
 #include "bootstrap/former_data.h"
 #include "bootstrap/join.h"
 #include "bootstrap/locate_members.h"
+#include "bootstrap/question.h"
 #include "bootstrap/survivor_notice.h"
 #include "cluster_log.h"
 #include "damage.h"
@@ -563,13 +564,28 @@ static int open_admission(struct process *process)
     return admission_open(&config, &process->admission, why) ? EXIT_STATUS_OK : refuse_start(why);
 }
 
+/* Makes a donor give up its restored copy, for the reason `why`. */
+static void withdraw_copy(struct process *process, const char *why)
+{
+    if (process->stop_deadline_ms != 0)
+        return;
+    log_warn("the donor stops serving its copy, which may be outdated", "why=\"%s\"", why);
+    process->after_stop = AFTER_STOP_WITHDRAW;
+    begin_stop(process, process->options.stop_timeout_ms);
+}
+
 /* Handles a request on the raft port that is not Raft traffic, such as a new node's request to
  * join. */
 static void on_raft_port_request(void *arg, struct http_request *request)
 {
     struct process *process = arg;
-    if (!survivor_notice_receive(process->node, request))
+    const char *outdated = donor_find_outdated(process, request);
+    if (outdated != NULL) {
+        question_refuse(request);
+        withdraw_copy(process, outdated);
+    } else if (!survivor_notice_receive(process->node, request)) {
         api_handle(process->api, request);
+    }
 }
 
 static int open_api(struct process *process)
@@ -751,6 +767,11 @@ static void on_upkeep_timer(int fd, short what, void *arg)
     node_status(process->node, &status);
     if (process->options.rejoin)
         server_sweep_old_directories(process, &status);
+    const char *outdated = donor_find_outdated(process, NULL);
+    if (outdated != NULL) {
+        withdraw_copy(process, outdated);
+        return;
+    }
     if (process->options.donor)
         donor_leave_if_done(process);
     if (release_is_due(process, &status)) {
@@ -845,6 +866,8 @@ static int finish(const struct process *process, int status)
         return server_after_removal(process);
     case AFTER_STOP_STAND_BY:
         return donor_delete_and_restart(process);
+    case AFTER_STOP_WITHDRAW:
+        return donor_retire_and_restart(process);
     case AFTER_STOP_RELEASE:
         return release_wait_and_restart(process);
     case AFTER_STOP_EXIT:
@@ -866,6 +889,7 @@ int server_command(int argc, char **argv)
     char why[WHY_MAX];
     process->argc = argc;
     process->argv = argv;
+    random_bytes(&process->nonce, sizeof process->nonce);
     log_setup(LOG_LEVEL_INFO, (enum log_format)options_find_log_format(argc, argv), "");
     http_capture_libevent_log();
     int status = options_read(&usage, &argc, argv, &process->options);

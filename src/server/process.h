@@ -36,6 +36,9 @@ enum after_stop {
     AFTER_STOP_REJOIN,
     /* The node was a donor, and has left the cluster.  Delete the data directory, and restart. */
     AFTER_STOP_STAND_BY,
+    /* The node was a donor whose copy may be outdated.  Move the data directory aside, and restart
+     * (donor.h). */
+    AFTER_STOP_WITHDRAW,
     /* Wait until `holdfast recover --running` has ended, and restart (release.h). */
     AFTER_STOP_RELEASE,
 };
@@ -100,6 +103,14 @@ struct process {
     /* True if a signal arrived during startup, while the process was waiting for an address or for
      * other nodes.  The remaining steps of the startup are then skipped. */
     bool stopped_early;
+
+    /* A random number with which this process identifies itself while it has no data. */
+    uint64_t nonce;
+    /* The loss of all data that this process has seen (discovery_loss_id), or 0.  A joining node
+     * sends the id with its request.  A donor serves its copy only for this loss. */
+    uint64_t loss_id;
+    /* The monotonic time at which a donor has started on its copy.  Valid if `loss_id` is set. */
+    uint64_t donor_started_ms;
 
     /* The peer that has most recently refused this node's connection, or 0 if none has. */
     raft_id refused_by;

@@ -11,7 +11,7 @@ enum { DONORS_CLUSTER = 1, OTHER_CLUSTER = 2 };
  *   e  an empty node that may not create a cluster     2  a second address of the previous node
  *   c  an empty node that may create a cluster         m  a member
  *   r  an empty node that is ready to create one       j  a member that has joined the donor
- *   s  a silent address */
+ *   s  a silent address                                n  like e, after a restart */
 static struct round *round_of(const char *nodes)
 {
     static struct round round;
@@ -25,6 +25,7 @@ static struct round *round_of(const char *nodes)
         snprintf(round.seen.at[round.n], sizeof round.seen.at[0], "10.0.0.%u:1", round.n);
         snprintf(reply->raft_addr, sizeof reply->raft_addr, "node%u:1",
                  letter == '2' ? round.n - 1 : round.n);
+        reply->nonce = (letter == 'n' ? 200 : 100) + round.n;
         reply->expect = letter == 'c' ? 3 : 0;
         reply->set.n = letter == 'r' ? 3 : 0;
     }
@@ -86,4 +87,44 @@ TEST(a_copy_expires_only_while_a_member_answers)
     ck_assert_int_eq(after(facts, "mmm", "mmm"), DONOR_DISCARD);
     ck_assert_int_eq(after(facts, "ees", "ees"), DONOR_WAIT);
     ck_assert_int_eq(after(facts, "eee", "eee"), DONOR_START);
+}
+
+TEST(a_loss_is_identified_by_the_processes_of_the_empty_nodes)
+{
+    uint64_t id = discovery_loss_id(round_of("eee"), 3);
+    ck_assert_uint_ne(id, 0);
+    ck_assert_uint_eq(discovery_loss_id(round_of("eee2"), 3), id);
+    ck_assert_uint_ne(discovery_loss_id(round_of("ene"), 3), id);
+    ck_assert_uint_eq(discovery_loss_id(round_of("ees"), 3), 0);
+}
+
+TEST(a_donor_uses_a_copy_of_its_own_only_for_the_loss_that_caused_it)
+{
+    const struct donor_facts facts = { .has_copy = true,
+                                       .copy_loss_id = discovery_loss_id(round_of("eee"), 3) };
+    ck_assert_int_eq(after(facts, "eee", "eee"), DONOR_START);
+    ck_assert_int_eq(after(facts, "eee", "ees"), DONOR_WAIT);
+    ck_assert_int_eq(after(facts, "eee", "eem"), DONOR_DISCARD);
+    ck_assert_int_eq(after(facts, "een", "een"), DONOR_DISCARD);
+}
+
+TEST(a_donor_gives_up_a_served_copy_that_may_be_outdated)
+{
+    static const struct donor_offer kept[] = {
+        { .loss_id = 7, .age_ms = DONOR_COPY_LIFETIME_MS - 1 },
+        { .loss_id = 7, .joiner_loss_id = 7 },
+        { .other_members = 1, .age_ms = DONOR_COPY_LIFETIME_MS },
+        { .other_members = 1, .other_voters = 1, .loss_id = 7, .joiner_loss_id = 8 },
+    };
+    static const struct donor_offer outdated[] = {
+        { .loss_id = 7, .age_ms = DONOR_COPY_LIFETIME_MS },
+        { .loss_id = 7, .joiner_loss_id = 8 },
+        { .loss_id = 0 },
+        { .other_members = 1, .loss_id = 7, .joiner_loss_id = 8 },
+        { .other_members = 1, .loss_id = 0, .joiner_loss_id = 8 },
+    };
+    for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++)
+        ck_assert_msg(donor_judge_offer(&kept[i]) == NULL, "kept[%zu]", i);
+    for (size_t i = 0; i < sizeof outdated / sizeof outdated[0]; i++)
+        ck_assert_msg(donor_judge_offer(&outdated[i]) != NULL, "outdated[%zu]", i);
 }

@@ -179,6 +179,26 @@ class Kubernetes(unittest.TestCase):
         donor.launch([*stand_by, f"--restore-from={folder}/backups"])
         is_restored_to(b"new")
 
+        # The pods get their volumes back before they have reached the donor.  The next loss needs a newer copy.
+        starts = donor.log().count("serving clients")
+        for pod in pods:
+            pod.kill()
+            os.rename(pod.data, f"{folder}/{pod.name}.detached")
+        for pod in pods:
+            pod.start(f"--donor-addr=127.0.9.8:{cluster.raft_port}")
+        wait_for("the donor serves its copy", lambda: donor.log().count("serving clients") > starts, 60)
+        for pod in pods:
+            pod.kill()
+            os.rename(f"{folder}/{pod.name}.detached", pod.data)
+        for pod in pods:
+            pod.start()
+        wait_for_voters(pods)
+        ask(pods[0], "PUT", "/kv/b", {"value": "between the losses"})
+        self.assertEqual(command("backup", f"{folder}/backups", "--keep=9", f"--endpoints={pods[0].url}", "--timeout=60s").returncode, 0)
+        self.lose_volumes(pods)
+        is_restored_to(b"new")
+        self.assertEqual(ask(pods[1], "GET", "/kv/b?raw").body, b"between the losses")
+
         # A donor that no pod has joined keeps running.  A pod must not join it while the other pods may have data.
         donor.kill()
         self.assertEqual(command(*restore_old).returncode, 0)

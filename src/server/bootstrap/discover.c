@@ -28,7 +28,6 @@
 #include <holdfast/node_identity.h>
 #include <holdfast/options.h>
 #include <holdfast/panic.h>
-#include <holdfast/random.h>
 #include <holdfast/slice.h>
 #include <holdfast/values.h>
 
@@ -380,7 +379,7 @@ struct discoverer *discoverer_open(const struct process *process, char *why)
     discoverer->options = &process->options;
     discoverer->tls = process->peer_tls;
     discoverer->discovery.raft_addr = process->options.raft_addr;
-    random_bytes(&discoverer->discovery.nonce, sizeof discoverer->discovery.nonce);
+    discoverer->discovery.nonce = process->nonce;
     discoverer->base = event_base_new();
     if (discoverer->base == NULL)
         panic(EXIT_STATUS_IO, "cannot create the event loop");
@@ -439,6 +438,7 @@ bool server_discover(struct process *process, char *why)
         list_peers(&discoverer->discovery, &options->peers);
     else if (verdict == DISCOVERY_JOIN)
         list_members_to_join(discoverer, &options->join);
+    process->loss_id = discovery_loss_id(&discoverer->round, (uint32_t)options->expect);
     discoverer_close(discoverer);
     if (verdict == DISCOVERY_BOOTSTRAP)
         log_info("all nodes are ready: creating the cluster", "nodes=%u", options->peers.n + 1);

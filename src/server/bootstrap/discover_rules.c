@@ -277,6 +277,19 @@ bool discovery_found_all_empty(const struct round *round, uint32_t n_nodes)
     return n_empty > 0 && n_empty >= n_nodes && round->seen.n == round->seen.total;
 }
 
+uint64_t discovery_loss_id(const struct round *round, uint32_t n_nodes)
+{
+    uint64_t sum = 0;
+    if (!discovery_found_all_empty(round, n_nodes))
+        return 0;
+    for (uint32_t i = 0; i < round->seen.n; i++) {
+        const struct whois_reply *reply = reply_at(round, round->seen.at[i]);
+        if (reply == reply_of(round, reply->raft_addr))
+            sum += reply->nonce;
+    }
+    return sum != 0 ? sum : 1;
+}
+
 /* A donor keeps running if the nodes get their own disks back before they have joined it.  A node
  * that joined such a donor later would serve old data as a second cluster.  So a node joins the
  * donor only if it sees the loss too, or if another node has already joined the donor. */

@@ -90,6 +90,13 @@ bool discovery_found_member(const struct round *round);
  * have data, or be allowed to create an empty cluster. */
 bool discovery_found_all_empty(const struct round *round, uint32_t n_nodes);
 
+/* Returns 0 unless discovery_found_all_empty is true.  Otherwise returns a number that identifies
+ * this loss of all data, and is computed from the nonces of the empty nodes.
+ *
+ * A node gets data only by restarting, which changes its nonce, or by ending its search for a
+ * cluster.  So if two rounds give the same id, no cluster has run on these nodes in between. */
+uint64_t discovery_loss_id(const struct round *round, uint32_t n_nodes);
+
 /* `donor` is the reply of a donor that serves a restored backup (donor.h).  Returns true if a node
  * without data may join that donor.  `n_nodes` is the node's --expect. */
 bool discovery_may_join_donor(const struct round *round, const struct whois_reply *donor,

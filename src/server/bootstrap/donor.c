@@ -9,15 +9,18 @@
 #include "discover.h"
 #include "discover_rules.h"
 #include "first_start.h"
+#include "question.h"
 
 #include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
+#include <holdfast/directory_advice.h>
 #include <holdfast/directory_identity.h>
 #include <holdfast/directory_remove.h>
 #include <holdfast/err.h>
+#include <holdfast/http.h>
 #include <holdfast/limits.h>
 #include <holdfast/log.h>
 #include <holdfast/member_change.h>
@@ -30,6 +33,7 @@
 #include <holdfast/unused_restore.h>
 #include <holdfast/values.h>
 
+#include <cjson/cJSON.h>
 #include <errno.h>
 #include <signal.h>
 #include <spawn.h>
@@ -55,20 +59,39 @@ enum {
 
 void donor_note_round(struct donor_facts *facts, const struct round *round, uint32_t expect)
 {
-    bool is_lost = discovery_found_all_empty(round, expect);
+    facts->loss_id = discovery_loss_id(round, expect);
     facts->has_member = discovery_found_member(round);
-    facts->lost_rounds = is_lost ? facts->lost_rounds + 1 : 0;
+    facts->lost_rounds = facts->loss_id != 0 ? facts->lost_rounds + 1 : 0;
 }
 
 enum donor_action donor_decide(const struct donor_facts *facts)
 {
     if (facts->has_member && facts->has_copy && facts->copy_age_ms >= DONOR_COPY_LIFETIME_MS)
         return DONOR_DISCARD;
+    bool is_other_loss = facts->loss_id != 0 && facts->loss_id != facts->copy_loss_id;
+    if (facts->has_copy && facts->copy_loss_id != 0 && (facts->has_member || is_other_loss))
+        return DONOR_DISCARD;
     if (facts->lost_rounds < LOST_ROUNDS_MIN)
         return DONOR_WAIT;
     if (facts->has_copy)
         return DONOR_START;
     return facts->may_restore ? DONOR_RESTORE : DONOR_WAIT;
+}
+
+const char *donor_judge_offer(const struct donor_offer *offer)
+{
+    /* With another voter, the copy has become the cluster's data, and the donor can no longer admit
+     * a node without that voter. */
+    if (offer->other_voters > 0)
+        return NULL;
+    if (offer->joiner_loss_id != 0 && offer->joiner_loss_id != offer->loss_id)
+        return "the donor or a node has restarted since the copy was chosen";
+    /* A learner may still be receiving the copy. */
+    if (offer->other_members > 0)
+        return NULL;
+    if (offer->loss_id == 0)
+        return "the donor has restarted before any node joined it";
+    return offer->age_ms >= DONOR_COPY_LIFETIME_MS ? "no node has joined within an hour" : NULL;
 }
 
 /* ---- the copy */
@@ -180,13 +203,20 @@ static bool await_loss(struct process *process, struct discoverer *discoverer)
         const struct round *round = discoverer_ask(discoverer, why);
         donor_note_round(&facts, round != NULL ? round : &no_answers, (uint32_t)options->expect);
         facts.has_copy = directory_is_unused_restore(process->path, &copy);
+        if (!facts.has_copy)
+            facts.copy_loss_id = 0;
         facts.copy_age_ms = saturating_sub(clock_wall_ms(), copy.lineage.founded_ms);
         facts.may_restore =
             options->restore_from[0] != '\0' && clock_monotonic_ms() >= restore_from_ms;
         log_changes(&before, &facts);
         enum donor_action action = donor_decide(&facts);
-        if (action == DONOR_START)
+        if (action == DONOR_START) {
+            process->loss_id = facts.loss_id;
+            process->donor_started_ms = clock_monotonic_ms();
             return true;
+        }
+        if (action == DONOR_RESTORE)
+            facts.copy_loss_id = facts.loss_id;
         if (action == DONOR_RESTORE && !restore(options, discoverer))
             restore_from_ms = clock_monotonic_ms() + RESTORE_AGAIN_MS;
         if (action == DONOR_DISCARD && !donor_discard_unused_copy(process, why))
@@ -215,6 +245,67 @@ bool donor_stand_by(struct process *process, char *why)
            reject(why, "the restored copy in %.300s has disappeared", process->path);
 }
 
+/* ---- giving up an outdated copy */
+
+static void count_others(const struct process *process, struct donor_offer *out)
+{
+    struct node_member members[MEMBERS_MAX];
+    uint32_t n = node_members(process->node, members);
+    for (uint32_t i = 0; i < n; i++) {
+        if (members[i].id == process->config.identity.id)
+            continue;
+        out->other_members++;
+        if (members[i].voter)
+            out->other_voters++;
+    }
+}
+
+/* Returns the loss that `request` names, if it is a request to join.  Otherwise returns 0. */
+static uint64_t read_loss_id(struct http_request *request)
+{
+    uint64_t id;
+    if (!slice_equal(http_request_path(request), slice_text("/cluster/members")))
+        return 0;
+    struct slice body = http_request_body(request);
+    cJSON *json = cJSON_ParseWithLength(body.data, body.size);
+    bool has_id = answer_id(json, "loss_id", &id);
+    cJSON_Delete(json);
+    return has_id ? id : 0;
+}
+
+const char *donor_find_outdated(const struct process *process, struct http_request *request)
+{
+    /* After `holdfast recover`, the directory is no longer a copy of the backup, and may hold
+     * newer writes. */
+    if (!process->options.donor || process->config.identity.recovered_at != 0)
+        return NULL;
+    if (process->after_stop == AFTER_STOP_WITHDRAW)
+        return "the donor is giving up its copy";
+    struct donor_offer offer = { .loss_id = process->loss_id,
+                                 .age_ms = clock_monotonic_ms() - process->donor_started_ms,
+                                 .joiner_loss_id = request != NULL ? read_loss_id(request) : 0 };
+    count_others(process, &offer);
+    return donor_judge_offer(&offer);
+}
+
+/* The directory is kept, because the donor has been a working cluster of one, and may have
+ * acknowledged writes.  It replaces the previous such directory, so that the backup's disk does not
+ * fill up. */
+int donor_retire_and_restart(const struct process *process)
+{
+    char retired[ASIDE_PATH_MAX], message[STORAGE_MESSAGE_MAX];
+    snprintf(retired, sizeof retired, "%s.outdated" RETIRED_SUFFIX, process->path);
+    log_flush();
+    if (data_directory_remove(retired, message) != OK)
+        return command_fail(EXIT_STATUS_IO, "%s", message);
+    if (rename(process->path, retired) != 0)
+        return command_fail(EXIT_STATUS_IO, "cannot rename %s to %s: %s", process->path, retired,
+                            strerror(errno));
+    log_info("the donor has moved its copy aside", "old_data=%s", retired);
+    server_restart();
+    return EXIT_STATUS_IO;
+}
+
 /* ---- leaving */
 
 static void on_left(struct op *op)
@@ -228,16 +319,13 @@ void donor_leave_if_done(struct process *process)
     static struct member_change removal = { .type = MEMBER_REMOVE };
     /* The request is in progress while its `done` is set. */
     static struct op request;
-    struct node_member members[MEMBERS_MAX];
-    uint32_t n = node_members(process->node, members), other_voters = 0;
+    struct donor_offer offer = { .other_voters = 0 };
+    count_others(process, &offer);
     removal.id = process->config.identity.id;
-    for (uint32_t i = 0; i < n; i++)
-        if (members[i].voter && members[i].id != removal.id)
-            other_voters++;
     /* The donor is one of at most VOTERS_MAX voters.  If that many nodes are expected, the last of
      * them can become a voter only after the donor has left. */
     uint64_t needed = min_u64(process->options.expect, VOTERS_MAX - 1);
-    if (other_voters < needed || request.done != NULL)
+    if (offer.other_voters < needed || request.done != NULL)
         return;
     request = (struct op){ .type = OP_CHANGE,
                            .deadline_ms = clock_monotonic_ms() + LEAVE_TIMEOUT_MS,

@@ -18,13 +18,21 @@
  * So a donor never acts while any node answers that has data, and each copy is used only once.  A
  * copy that an operator has made and forgotten must not be used in a later disaster.  So the donor
  * deletes an unused copy when the process starts, and when the copy is an hour old and a node with
- * data answers. */
+ * data answers.
+ *
+ * The nodes may also get their own disks back, accept writes, and lose the disks again.  The backup
+ * is then newer than a copy from the first loss.  The donor cannot rely on seeing that happen,
+ * because it may be down or cut off meanwhile.  So each loss has an id (discovery_loss_id), and a
+ * copy is bound to one loss: when the donor begins to restore it, or else starts on it.  An empty
+ * node names the loss that it sees in its request to join.  If that is another loss, the donor
+ * refuses the node, gives up the copy, and stands by again. */
 #ifndef SERVER_BOOTSTRAP_DONOR_H
 #define SERVER_BOOTSTRAP_DONOR_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
+struct http_request;
 struct process;
 struct round;
 
@@ -34,16 +42,33 @@ struct donor_facts {
     bool has_member; /* True if a node that has data has answered in the last round. */
     /* The number of rounds in a row in which the cluster has counted as lost. */
     uint32_t lost_rounds;
+    uint64_t loss_id; /* The loss that the last round has shown, or 0. */
     bool has_copy;
     uint64_t copy_age_ms;
+    /* The loss for which the donor itself has made the copy, or 0 if an operator has made it. */
+    uint64_t copy_loss_id;
     bool may_restore; /* True with --restore-from, unless a restore has just failed. */
 };
 
 enum donor_action { DONOR_WAIT, DONOR_RESTORE, DONOR_START, DONOR_DISCARD };
 
-/* Updates `has_member` and `lost_rounds` from the answers in `round`. */
+/* Updates `has_member`, `loss_id` and `lost_rounds` from the answers in `round`. */
 void donor_note_round(struct donor_facts *facts, const struct round *round, uint32_t expect);
 enum donor_action donor_decide(const struct donor_facts *facts);
+
+/* What a donor knows while it serves its copy. */
+struct donor_offer {
+    uint32_t other_members, other_voters;
+    /* The loss for which the copy is served.  It is 0 if an earlier process has started on the
+     * copy. */
+    uint64_t loss_id;
+    uint64_t age_ms; /* For how long this process has served the copy. */
+    /* The loss that a node has just named in a request to join, or 0. */
+    uint64_t joiner_loss_id;
+};
+
+/* Returns the reason why the donor must give up the copy that it serves, or NULL. */
+const char *donor_judge_offer(const struct donor_offer *offer);
 
 /* Call before the node's identity is read.  Deletes a copy that has never been started.  On
  * failure, returns false with a message in `why` (WHY_MAX bytes). */
@@ -53,6 +78,14 @@ bool donor_discard_unused_copy(const struct process *process, char *why);
  * copy.  Sets process->stopped_early if a signal arrives first.  On failure, returns false with a
  * message in `why` (WHY_MAX bytes). */
 bool donor_stand_by(struct process *process, char *why);
+
+/* Applies donor_judge_offer to the running node, and returns NULL if the node is not a donor.  Call
+ * before the node handles a `request` on its raft port, and about once a second with NULL. */
+const char *donor_find_outdated(const struct process *process, struct http_request *request);
+
+/* Call after donor_find_outdated has given a reason, and the node has been closed.  Moves the data
+ * directory aside, and restarts the process.  Returns the exit status if either fails. */
+int donor_retire_and_restart(const struct process *process);
 
 /* Call about once a second while the donor's node runs.  Requests the donor's removal from the
  * cluster when enough other nodes are voters. */
