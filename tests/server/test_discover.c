@@ -1,6 +1,7 @@
 /* test_discover.c - the rules of discovery: single rounds, and thousands of random scenarios with
  * changing lookups, late or lost replies, and nodes that see different sets. */
 #include "src/server/bootstrap/discover_rules.h"
+#include "src/server/bootstrap/join.h"
 #include "tests/support/test.h"
 
 #include <holdfast/node_identity.h>
@@ -421,4 +422,17 @@ TEST(two_clusters_that_share_a_node_never_both_bootstrap)
     }
     ck_assert_uint_gt(begun_stories, SCENARIOS / 10); /* else nothing was shown */
     ck_assert_uint_gt(promises_left, SCENARIOS / 10);
+}
+
+TEST(a_joining_node_discovers_again_after_ten_seconds_and_two_requests_to_each_member)
+{
+    struct join_attempt attempt = { .n_addresses = 3, .n_requests = 6, .elapsed_ms = 9999 };
+    ck_assert(!join_must_discover_again(&attempt));
+    attempt.elapsed_ms++;
+    ck_assert(join_must_discover_again(&attempt));
+    attempt.n_unknown = 1;
+    ck_assert(!join_must_discover_again(&attempt));
+    attempt.n_unknown = 0;
+    attempt.n_requests--;
+    ck_assert(!join_must_discover_again(&attempt));
 }

@@ -79,6 +79,14 @@ TEST(without_a_copy_a_donor_restores_only_if_it_may)
     ck_assert_int_eq(after((struct donor_facts){ .may_restore = false }, "eee", "eee"), DONOR_WAIT);
 }
 
+TEST(a_failed_restore_is_repeated_after_a_minute)
+{
+    struct donor_facts facts = { .may_restore = true, .has_failed = true, .failure_age_ms = 59999 };
+    ck_assert_int_eq(after(facts, "eee", "eee"), DONOR_WAIT);
+    facts.failure_age_ms++;
+    ck_assert_int_eq(after(facts, "eee", "eee"), DONOR_RESTORE);
+}
+
 TEST(a_copy_expires_only_while_a_member_answers)
 {
     struct donor_facts facts = { .has_copy = true, .copy_age_ms = DONOR_COPY_LIFETIME_MS - 1 };

@@ -112,6 +112,11 @@ static void end_collecting(struct expiry_backlog *backlog)
                                                  backlog->key_bytes / EXPIRE_BYTES_MAX);
 }
 
+bool expiry_backlog_is_full(uint64_t memory_bytes, uint64_t write_buffer_bytes)
+{
+    return memory_bytes >= write_buffer_bytes / WRITE_BUFFER_DIVISOR;
+}
+
 static void collect_names(struct node *node, struct expiry_backlog *backlog)
 {
     /* Reading gets half of the budget.  The rest is for sorting, and for the granted leases, which
@@ -128,7 +133,7 @@ static void collect_names(struct node *node, struct expiry_backlog *backlog)
     /* An error needs no report here.  Applying the commands reads the same rows, and reports the
      * damaged state. */
     if (err != OK || backlog->cursor.has_ended ||
-        backlog->memory_bytes >= node->config.write_buffer_bytes / WRITE_BUFFER_DIVISOR)
+        expiry_backlog_is_full(backlog->memory_bytes, node->config.write_buffer_bytes))
         end_collecting(backlog);
 }
 

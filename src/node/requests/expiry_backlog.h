@@ -44,6 +44,8 @@ struct expiry_backlog {
 /* Returns the next command to propose, which the caller owns.  Returns NULL during phase 1, and
  * must then be called again in the next iteration of the event loop.  Spends from `node->work`. */
 struct blob *expiry_backlog_next_command(struct node *node, struct expiry_backlog *backlog);
+/* Returns true if phase 1 must end, because its names take `memory_bytes`. */
+bool expiry_backlog_is_full(uint64_t memory_bytes, uint64_t write_buffer_bytes);
 /* Frees the names, and forgets the current round. */
 void expiry_backlog_clear(struct expiry_backlog *backlog);
 

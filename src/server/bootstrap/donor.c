@@ -51,7 +51,6 @@ enum {
     PAUSE_MS = 500,
     PAUSE_WITH_MEMBER_MS = 2000,
     RESTORE_POLL_MS = 100,
-    RESTORE_AGAIN_MS = 60 * 1000,
     LEAVE_TIMEOUT_MS = 10 * 1000,
 };
 
@@ -75,7 +74,8 @@ enum donor_action donor_decide(const struct donor_facts *facts)
         return DONOR_WAIT;
     if (facts->has_copy)
         return DONOR_START;
-    return facts->may_restore ? DONOR_RESTORE : DONOR_WAIT;
+    bool has_just_failed = facts->has_failed && facts->failure_age_ms < DONOR_RESTORE_AGAIN_MS;
+    return facts->may_restore && !has_just_failed ? DONOR_RESTORE : DONOR_WAIT;
 }
 
 const char *donor_judge_offer(const struct donor_offer *offer)
@@ -192,8 +192,8 @@ static bool await_loss(struct process *process, struct discoverer *discoverer)
 {
     static const struct round no_answers;
     const struct options *options = &process->options;
-    struct donor_facts facts = { .lost_rounds = 0 };
-    uint64_t restore_from_ms = 0;
+    struct donor_facts facts = { .may_restore = options->restore_from[0] != '\0' };
+    uint64_t last_restore_ms = 0;
     do {
         const struct donor_facts before = facts;
         struct identity copy = { .cluster = 0 };
@@ -206,8 +206,7 @@ static bool await_loss(struct process *process, struct discoverer *discoverer)
         if (!facts.has_copy)
             facts.copy_loss_id = 0;
         facts.copy_age_ms = saturating_sub(clock_wall_ms(), copy.lineage.founded_ms);
-        facts.may_restore =
-            options->restore_from[0] != '\0' && clock_monotonic_ms() >= restore_from_ms;
+        facts.failure_age_ms = clock_monotonic_ms() - last_restore_ms;
         log_changes(&before, &facts);
         enum donor_action action = donor_decide(&facts);
         if (action == DONOR_START) {
@@ -215,10 +214,11 @@ static bool await_loss(struct process *process, struct discoverer *discoverer)
             process->donor_started_ms = clock_monotonic_ms();
             return true;
         }
-        if (action == DONOR_RESTORE)
+        if (action == DONOR_RESTORE) {
             facts.copy_loss_id = facts.loss_id;
-        if (action == DONOR_RESTORE && !restore(options, discoverer))
-            restore_from_ms = clock_monotonic_ms() + RESTORE_AGAIN_MS;
+            facts.has_failed = !restore(options, discoverer);
+            last_restore_ms = clock_monotonic_ms();
+        }
         if (action == DONOR_DISCARD && !donor_discard_unused_copy(process, why))
             log_error("cannot delete a restored copy that was not used", "why=\"%s\"", why);
     } while (discoverer_pause(discoverer, facts.has_member ? PAUSE_WITH_MEMBER_MS : PAUSE_MS));

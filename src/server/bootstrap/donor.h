@@ -36,7 +36,7 @@ struct http_request;
 struct process;
 struct round;
 
-enum { DONOR_COPY_LIFETIME_MS = 60 * 60 * 1000 };
+enum { DONOR_COPY_LIFETIME_MS = 60 * 60 * 1000, DONOR_RESTORE_AGAIN_MS = 60 * 1000 };
 
 struct donor_facts {
     bool has_member; /* True if a node that has data has answered in the last round. */
@@ -47,7 +47,9 @@ struct donor_facts {
     uint64_t copy_age_ms;
     /* The loss for which the donor itself has made the copy, or 0 if an operator has made it. */
     uint64_t copy_loss_id;
-    bool may_restore; /* True with --restore-from, unless a restore has just failed. */
+    bool may_restore; /* True with --restore-from. */
+    bool has_failed;  /* True if the last restore has failed, `failure_age_ms` ago. */
+    uint64_t failure_age_ms;
 };
 
 enum donor_action { DONOR_WAIT, DONOR_RESTORE, DONOR_START, DONOR_DISCARD };

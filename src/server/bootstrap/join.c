@@ -39,9 +39,6 @@
 #include <string.h>
 
 enum { RETRY_MS = 500, LOG_AGAIN_MS = 10 * 1000, NO_SUCH_MEMBER_RETRIES = 20 };
-/* A node with --discover looks for the cluster again if it has not been admitted after this long.
- * The members that it has found may have lost their data since. */
-enum { DISCOVER_AGAIN_MS = 10 * 1000 };
 
 /* A node that joined its cluster stores this prefix in identity.members, before the addresses.  A
  * node that bootstrapped the cluster stores only the addresses. */
@@ -240,10 +237,19 @@ static enum joining judge_response(struct process *process, const char *address,
     return JOINING_REFUSED;
 }
 
+/* The node first asks every address twice, once with each cluster key.  It never gives up once a
+ * member has answered "no_such_member": a new attempt would reset the count of those answers, so
+ * is_final might never reach its retry limit and report the error. */
+bool join_must_discover_again(const struct join_attempt *attempt)
+{
+    return attempt->n_requests >= 2 * attempt->n_addresses && attempt->n_unknown == 0 &&
+           attempt->elapsed_ms >= DISCOVER_AGAIN_MS;
+}
+
 static enum joining ask_members(struct process *process, struct question *question, char *why)
 {
     const struct address_list *join = &process->options.join;
-    uint64_t logged_ms = 0, give_up_ms = clock_monotonic_ms() + DISCOVER_AGAIN_MS;
+    uint64_t logged_ms = 0, began_ms = clock_monotonic_ms();
     unsigned unknown = 0, tries = 0;
     for (uint32_t i = 0;; i = (i + 1) % join->n) {
         struct http_client_response response;
@@ -262,12 +268,9 @@ static enum joining ask_members(struct process *process, struct question *questi
             return result;
         log_waiting(&refusal, join->at[i], &logged_ms);
         question_pause(question, RETRY_MS);
-        /* With --discover, give up after a while, so that the caller looks up the members again.
-         * But first ask every address twice, once with each cluster key.  Do not give up once a
-         * member has answered "no_such_member" (`unknown` > 0): a new attempt would reset that
-         * count, so is_final might never reach its retry limit and report the error. */
-        if (process->must_discover && tries >= 2 * join->n && unknown == 0 &&
-            clock_monotonic_ms() >= give_up_ms)
+        const struct join_attempt attempt = { join->n, tries, unknown,
+                                              clock_monotonic_ms() - began_ms };
+        if (process->must_discover && join_must_discover_again(&attempt))
             return JOINING_GIVEN_UP;
     }
 }

@@ -5,6 +5,7 @@
 
 #include <holdfast/directory_identity.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 struct process;
 
@@ -28,5 +29,19 @@ void server_ask_cluster_id(struct process *process);
 /* Returns true if the node with this identity has joined an existing cluster, and false if it
  * was one of the cluster's initial members. */
 bool server_has_joined(const struct identity *identity);
+
+/* A node with --discover looks for the cluster again if it has not been admitted after this long.
+ * The members that it has found may have lost their data since. */
+enum { DISCOVER_AGAIN_MS = 10 * 1000 };
+
+/* How far a node has got with asking `n_addresses` members to admit it. */
+struct join_attempt {
+    uint32_t n_addresses, n_requests;
+    uint32_t n_unknown; /* How many of the answers were "no_such_member". */
+    uint64_t elapsed_ms;
+};
+
+/* Returns true if a node with --discover should stop asking, and look up the members again. */
+bool join_must_discover_again(const struct join_attempt *attempt);
 
 #endif

@@ -394,6 +394,13 @@ LOOP_TEST(a_backlog_expires_in_the_order_of_names_as_far_as_they_fit_into_memory
     cluster_free(cluster);
 }
 
+TEST(the_names_of_a_round_take_half_of_the_write_buffer)
+{
+    enum { MIB = 1024 * 1024 };
+    ck_assert(!expiry_backlog_is_full(32 * MIB - 1, 64 * MIB));
+    ck_assert(expiry_backlog_is_full(32 * MIB, 64 * MIB));
+}
+
 TEST(a_key_that_is_touched_after_the_backlog_was_sorted_survives)
 {
     struct cluster *cluster = cluster_new(
