@@ -330,6 +330,21 @@ TEST(views_disagree_until_the_leader_notices_a_dead_member)
     ck_assert(doctor_views_agree(&cluster));
 }
 
+TEST(a_member_counts_as_down_only_if_the_same_leader_still_says_so_in_the_next_sample)
+{
+    struct doctor_sampling sampling = { 0 };
+    ck_assert(!doctor_needs_another_sample(&cluster, &(struct doctor_sampling){ 0 }));
+    strcpy(cluster.members[2].role, "witness");
+    take_down(2);
+    ck_assert(doctor_needs_another_sample(&cluster, &sampling));
+    ck_assert(!doctor_needs_another_sample(&cluster, &sampling));
+    /* Elections that never end must not keep doctor from reporting. */
+    for (unsigned samples = 3; samples <= 5; samples++) {
+        cluster.nodes[0].term = cluster.nodes[1].term = 10 + samples;
+        ck_assert_int_eq(doctor_needs_another_sample(&cluster, &sampling), samples < 5);
+    }
+}
+
 TEST(a_member_restarted_with_an_empty_directory_is_reported)
 {
     strcpy(cluster.id, "c");

@@ -4,7 +4,14 @@
  * stores the responses in a struct observed_cluster, called a sample.  If the sample shows a
  * transient state, such as an election, doctor waits and takes another.  Then doctor_diagnose.c
  * turns the last sample into findings. */
+#include "doctor_cluster.h"
+
+#include "doctor_bundle.h"
+#include "doctor_diagnose.h"
+#include "doctor_identity.h"
+
 #include <holdfast/api.h>
+#include <holdfast/arithmetic.h>
 #include <holdfast/blob.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
@@ -22,12 +29,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "doctor_bundle.h"
-#include "doctor_cluster.h"
-#include "doctor_diagnose.h"
-#include "doctor_identity.h"
-
-enum { SAMPLES_MAX = 3, LINK_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
+enum { SAMPLES_MAX = 3, EXTENDED_SAMPLES_MAX = 5, RESAMPLE_MS = 700 };
 
 /* ---- Parsing the responses of /status and /cluster/info */
 
@@ -386,17 +388,44 @@ static bool is_stable(const struct observed_cluster *cluster)
     return leaders == 1 && cluster->from_leader && doctor_views_agree(cluster);
 }
 
-/* Returns true if doctor should query the nodes again before it reports anything.  `samples` is the
- * number of queries so far.
- *
- * Doctor allows extra queries if a link between members looks broken.  The members may have just
- * started, and a link counts as working only after they have exchanged two status reports. */
-static bool needs_another_sample(const struct observed_cluster *cluster, int samples)
+/* Returns the term of the leader that has reported on the members, or 0. */
+static uint64_t leader_term(const struct observed_cluster *cluster)
 {
+    uint64_t term = 0;
+    for (uint32_t i = 0; cluster->from_leader && i < cluster->n_nodes; i++) {
+        const struct observed_node *node = &cluster->nodes[i];
+        if (doctor_in_cluster(cluster, node) && node->term != UINT64_MAX)
+            term = max_u64(term, node->term);
+    }
+    return term;
+}
+
+static bool any_down(const struct observed_cluster *cluster)
+{
+    for (uint32_t i = 0; i < cluster->n_members; i++)
+        if (cluster->members[i].health == HEALTH_DOWN)
+            return true;
+    return false;
+}
+
+/* Doctor allows extra samples in two cases:
+ *
+ *   - A link between members looks broken.  The members may have just started, and a link counts as
+ *     working only after they have exchanged two status reports.
+ *   - The leader reports a member as down, and may have just been elected.  A new leader counts
+ *     each member as down until that member has answered it.  Doctor cannot check that verdict for
+ * a member that it does not reach itself, such as a witness. */
+bool doctor_needs_another_sample(const struct observed_cluster *cluster,
+                                 struct doctor_sampling *sampling)
+{
+    uint64_t term = leader_term(cluster);
+    bool may_be_new_leader = term != 0 && term != sampling->previous_term;
     bool has_broken_link = strstr(cluster->weaknesses, "the link ") != NULL;
-    if (has_broken_link && samples < LINK_SAMPLES_MAX)
-        return true;
-    return !is_stable(cluster) && samples < SAMPLES_MAX;
+    sampling->previous_term = term;
+    sampling->n_samples++;
+    if (has_broken_link || (may_be_new_leader && any_down(cluster)))
+        return sampling->n_samples < EXTENDED_SAMPLES_MAX;
+    return !is_stable(cluster) && sampling->n_samples < SAMPLES_MAX;
 }
 
 static bool any_behind(const struct observed_cluster *cluster)
@@ -445,7 +474,8 @@ int doctor_online(struct report *report, struct connect *connect, uint32_t timeo
     struct observed_cluster *cluster = memory_new(sizeof *cluster);
     sample(db, cluster);
     bool any = any_responds(cluster);
-    for (int samples = 1; any && needs_another_sample(cluster, samples); samples++) {
+    struct doctor_sampling sampling = { .n_samples = 0 };
+    while (any && doctor_needs_another_sample(cluster, &sampling)) {
         poll(NULL, 0, RESAMPLE_MS);
         sample(db, cluster);
     }

@@ -12,6 +12,16 @@
  * `timeout_ms` applies to each request. */
 int doctor_online(struct report *report, struct connect *connect, uint32_t timeout_ms);
 
+/* What doctor remembers of its earlier samples of a cluster.  It begins zeroed. */
+struct doctor_sampling {
+    unsigned n_samples;
+    uint64_t previous_term; /* The leader's term in the previous sample, or 0. */
+};
+/* Call once after each sample.  Returns true if `cluster` may show a transient state, so that
+ * doctor should query the nodes again before it reports anything. */
+bool doctor_needs_another_sample(const struct observed_cluster *cluster,
+                                 struct doctor_sampling *sampling);
+
 /* Parses a response of /status into *out, and returns false if it is not from a Holdfast node.
  * `before_ms` and `after_ms` are our wall clock before and after the request, from which the offset
  * of the node's clock is estimated. */
