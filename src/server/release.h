@@ -2,7 +2,8 @@
  *
  * A recovery takes a node out of its cluster for good.  So a node gives up its data directory only
  * if it has had no leader for longer than an election takes.  That protects a node of a working
- * cluster from a mistaken command, unless the node is cut off from the others. */
+ * cluster from a mistaken command.  A node that is cut off from the others does give up its
+ * directory, so the command also asks the other members (src/tools/old_members.h). */
 #ifndef SERVER_RELEASE_H
 #define SERVER_RELEASE_H
 

@@ -4,6 +4,7 @@
  * data_directory_recover does the work on the files.  This file explains to the operator what will
  * be lost, and asks for confirmation before anything is changed. */
 #include "new_cluster.h"
+#include "old_members.h"
 
 #include <holdfast/command_line.h>
 #include <holdfast/directory_advice.h>
@@ -192,6 +193,21 @@ static bool pause_node(const char *path)
     return err == OK || print_failure("%s", message);
 }
 
+/* Pauses the node in `path`, if one runs, and checks that its cluster is lost.  Otherwise prints an
+ * error and returns false.  The other members are asked after the pause, because by then a leader
+ * that has lost its majority has stepped down. */
+static bool take_from_lost_cluster(const char *path, const struct options *options)
+{
+    char message[STORAGE_MESSAGE_MAX];
+    struct directory_scan scan;
+    if (directory_scan(path, &scan, message) != OK || !scan.running)
+        return pause_node(path);
+    struct old_members *members = old_members_list(path, options->http_addr);
+    bool is_lost = members != NULL && pause_node(path) && old_members_are_lost(members);
+    old_members_free(members);
+    return is_lost;
+}
+
 static int run(const struct options *options, const struct new_cluster_flags *flags)
 {
     char path[OPTION_PATH_MAX + NODE_NAME_MAX + 2], message[STORAGE_MESSAGE_MAX];
@@ -203,7 +219,7 @@ static int run(const struct options *options, const struct new_cluster_flags *fl
         !text_read_id(slice_text(flags->from_cluster), &from_cluster))
         return usage_error("--from-cluster must be 16 hexadecimal digits");
     server_data_path(options, path, sizeof path);
-    if (flags->running && !pause_node(path))
+    if (flags->running && !take_from_lost_cluster(path, options))
         return EXIT_STATUS_USAGE;
     struct dialogue dialogue = { .path = path, .flags = flags };
     directory_scan_rows(path, READONLY_STATE, find_witness, &dialogue.has_witness);

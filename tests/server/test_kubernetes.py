@@ -122,10 +122,21 @@ class Kubernetes(unittest.TestCase):
     def test_recover_pauses_a_running_node_only_if_it_has_no_leader(self):
         pods = self.start_pods()
         recover = ["recover", "--running", f"--data-dir={self.cluster.directory}/data", "--id=holdfast-0"]
+        self.assertIn("set HOLDFAST_ENDPOINTS", command(*recover, "--yes", "--http-addr=127.0.9.8:1").stderr)
+        recover.append(f"--http-addr={pods[0].http_addr}")
         ask(pods[0], "PUT", "/kv/a", {"value": "1"})
         refused = command(*recover, "--yes")
         self.assertIn("it has a leader", refused.stderr)
         self.assertNotIn("pausing", pods[0].log())
+        # With another cluster key, the pod is cut off from the raft ports of the others.
+        other_key = self.cluster.directory + "/other.key"
+        command("keygen", other_key)
+        pods[0].kill()
+        wait_for("the pod runs", pods[0].start(f"--cluster-key-file={other_key}").status)
+        wait_for("the others have a leader", lambda: voters(pods[1]))
+        self.assertIn("only cut off", command(*recover, "--yes").stderr)
+        pods[0].kill()
+        wait_for("the pod runs", pods[0].start().status)
         self.lose_volumes(pods[1:])
         wait_for("an unconfirmed recovery changes nothing", lambda: "again with --yes" in command(*recover).stderr, 60)
         wait_for("the node runs again", pods[0].status)

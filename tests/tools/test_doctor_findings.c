@@ -4,6 +4,7 @@
 #include "src/tools/doctor/doctor_diagnose.h"
 #include "src/tools/doctor/doctor_report.h"
 #include "src/tools/doctor/observed_cluster.h"
+#include "src/tools/old_members.h"
 #include "tests/support/test.h"
 
 #include <holdfast/command_line.h>
@@ -617,4 +618,29 @@ LOOP_TEST(a_continuous_backup_may_lag_by_a_minute, 0, 2)
     expect(0, (unsigned)_i,
            _i == 0 ? "ok       backup: the continuous backup lags by"
                    : "warning  backup: the continuous backup lags by");
+}
+
+static enum old_cluster judge_recovery(void)
+{
+    char names[100];
+    return old_members_judge(&cluster, names, sizeof names);
+}
+
+TEST(a_recovery_is_needed_only_without_a_leader_and_without_a_majority_that_can_vote)
+{
+    take_down(2);
+    cluster.nodes[0].last.term = cluster.nodes[1].last.term = 4;
+    cluster.nodes[0].leader[0] = '\0';
+    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_LEADER);
+    cluster.nodes[1].leader[0] = '\0';
+    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_MAJORITY);
+    strcpy(cluster.nodes[0].waits_for, "n3");
+    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
+    cluster.nodes[0].waits_for[0] = '\0';
+    cluster.nodes[1].last.term = 0; /* It has come back with an empty disk. */
+    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
+    cluster.nodes[1].witness = true;
+    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_MAJORITY);
+    take_down(1);
+    ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
 }
