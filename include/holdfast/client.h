@@ -289,6 +289,9 @@ struct holdfast_kv {
     /* How often the key was written since its creation.  A new key has version 1. */
     uint64_t version;
     bool expires; /* True if the key has a time to live, or is bound to a lease. */
+    /* True if `lease_ttl_ms` is only a placeholder, because the key was read at a past revision and
+     * the lease that it had then has ended. */
+    bool lease_ttl_unknown;
     /* The time until the key expires, or 0 if that is not known.  holdfast_get reports it, except
      * in a stale read.  In a batch, a set, add, touch or get reports it only for a key that has its
      * own time to live, not for a key that is bound to a lease. */

@@ -81,7 +81,8 @@ struct key_lease {
     uint64_t ttl_ms; /* The lease's full time to live, or 0 if the key has no lease. */
     bool single;     /* True if the lease was created for this key alone, by a put with a TTL. */
     bool has_ended;  /* True if the lease no longer exists, so that `ttl_ms` is a guess. */
-    /* True if statemachine_listed_lease had to look up the key's current version. */
+    /* True if statemachine_listed_lease had to look up the key's current version, because the
+     * listed lease has ended. */
     bool needed_lookup;
 };
 /* Describes the lease `id` to which a key is bound.  An `id` of 0 means that the key has no lease.
@@ -92,8 +93,9 @@ MUST_CHECK enum err statemachine_key_lease(struct statemachine *sm, uint64_t id,
 /* Like statemachine_key_lease, for a key that was listed at a past revision.  If the lease that the
  * key had then has ended, describes the key's current lease instead, if there is one.
  *
- * An export needs this fallback.  Each put with a time to live ends the key's old lease, so a key
- * that was rewritten after the export's revision would get the short LEASE_TTL_UNKNOWN_MS. */
+ * An export and a restore need this fallback.  Each put with a time to live ends the key's old
+ * lease, so a key that was rewritten after the chosen revision would get the short
+ * LEASE_TTL_UNKNOWN_MS. */
 MUST_CHECK enum err statemachine_listed_lease(struct statemachine *sm, const struct kv_item *listed,
                                               struct key_lease *out);
 /* Returns the number of leases that clients have created explicitly (granted leases).  LEASES_MAX

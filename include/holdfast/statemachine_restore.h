@@ -26,6 +26,11 @@ enum jump_fault { JUMP_SAFE, JUMP_CLOCK_BEHIND, JUMP_TOO_HIGH };
  * says why, and the result is `jump->latest.revision` plus a fixed step instead. */
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault);
 
+/* The time to live for a lease that a rollback brings back. */
+struct restored_ttl {
+    uint64_t lease, ttl_ms;
+};
+
 /* The arguments of statemachine_restore, which rolls the state back to `revision`.  The restored
  * cluster later continues at a much higher revision, which jump_target computes from `latest` and
  * `min_revision`. */
@@ -36,6 +41,9 @@ struct restore_point {
     /* A rollback may bring back a key whose lease has since ended.  The lease's time to live is no
      * longer known, so the key gets this time to live instead.  0 means LEASE_TTL_UNKNOWN_MS. */
     uint64_t unknown_ttl_ms;
+    /* The ended leases for which the caller has a better guess, in ascending order of their ids. */
+    const struct restored_ttl *ttls;
+    size_t n_ttls;
 };
 /* Prepares a restored state, before any node runs on it.  Rolls back all revisions after
  * point->revision.  Also marks the state so that the next applied entry raises the revision above

@@ -216,6 +216,7 @@ static bool read_kv(struct result *result, const cJSON *json, struct holdfast_kv
     read_number(json, "create_revision", &kv->create_revision);
     read_number(json, "version", &kv->version);
     kv->expires = tree_get(json, "lease") != NULL || tree_get(json, "ttl_ms") != NULL;
+    kv->lease_ttl_unknown = tree_is_true(json, "lease_ttl_unknown");
     read_number(json, "ttl_ms", &kv->left_ms);
     if (read_number(json, "lease_ttl_ms", &kv->lease_ttl_ms) && !tree_is_true(json, "own_lease"))
         kv->lease = read_text(result, json, "lease");

@@ -146,7 +146,7 @@ enum err statemachine_restore(struct statemachine *sm, const struct restore_poin
         err = step_back(sm, work);
     *done = err == OK && mvcc->unfinished_changes == 0 && mvcc->revision == point->revision;
     if (*done)
-        err = leases_convert_placeholders(sm, work, done);
+        err = leases_convert_placeholders(sm, point, work, done);
     tables_end_read(&mvcc->tables);
     *done = *done && err == OK;
     if (!*done)

@@ -10,7 +10,6 @@
 
 #include <holdfast/backup_file.h>
 #include <holdfast/backup_source.h>
-#include <holdfast/blob.h>
 #include <holdfast/checksum.h>
 #include <holdfast/clock.h>
 #include <holdfast/command_line.h>
@@ -31,6 +30,7 @@
 #include <holdfast/server.h>
 #include <holdfast/slice.h>
 #include <holdfast/space_reserves.h>
+#include <holdfast/state_keys.h>
 #include <holdfast/state_store.h>
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_charges.h>
@@ -56,6 +56,8 @@ struct restore {
     struct restore_point point;
     uint64_t keys;         /* The number of keys at the restored revision. */
     uint64_t unknown_ttls; /* How many of those keys had a time to live that is no longer known. */
+    struct restored_ttl *ttls; /* The array behind `point.ttls`. */
+    size_t ttls_capacity;
     /* A restore has two steps, each with a state machine: `replayed` applies the backup's log
      * entries, and `sm` then undoes the revisions after `point`.  Free each only after closing its
      * store, which may still refer to its buffered changes. */
@@ -134,36 +136,54 @@ static bool has_reserves(const struct statemachine *sm, struct state_store *stat
         SIZE_TEXT(needed_bytes));
 }
 
-/* Counts the keys that existed at the revision being restored, and whose lease ended after that
- * revision.  The time to live of such a key is unknown.  Call this before statemachine_restore,
- * which gives those keys new leases. */
-static enum err count_unknown_ttls(struct restore *restore)
+static void note_ended_lease(void *arg, const struct kv_item *kv, const struct key_lease *lease)
 {
-    const struct kv_position view = kv_view_at(restore->point.revision);
-    struct list_query query = { .keys_only = true };
-    struct blob *after = NULL;
-    enum err err = OK;
-    bool more = restore->point.revision < statemachine_revision(restore->sm);
-    while (err == OK && more) {
-        struct list_result page = { 0 };
-        struct kv_item kv;
-        err = statemachine_list(restore->sm, view, &query, &page, &(uint64_t){ UINT64_MAX });
-        for (size_t at = 0; err == OK && kv_page_next(&page.items, &at, &kv);) {
-            struct key_lease lease;
-            err = statemachine_key_lease(restore->sm, kv.lease, &lease);
-            if (lease.has_ended)
-                restore->unknown_ttls++;
-        }
-        more = page.more;
-        if (more) {
-            blob_unref(after);
-            after = blob_ref(page.last);
-            query.after = blob_slice(after);
-        }
-        list_result_clear(&page);
+    struct restore *restore = arg;
+    struct restore_point *point = &restore->point;
+    if (!lease->needed_lookup)
+        return;
+    if (lease->has_ended)
+        restore->unknown_ttls++;
+    if (point->n_ttls == restore->ttls_capacity) {
+        restore->ttls_capacity = 2 * restore->ttls_capacity + 1;
+        restore->ttls = reallocarray(restore->ttls, restore->ttls_capacity, sizeof *restore->ttls);
+        require_memory(restore->ttls != NULL);
     }
-    blob_unref(after);
-    return err;
+    bool is_chosen = lease->has_ended && point->unknown_ttl_ms != 0;
+    restore->ttls[point->n_ttls++] =
+        (struct restored_ttl){ kv->lease, is_chosen ? point->unknown_ttl_ms : lease->ttl_ms };
+}
+
+/* Sorts by the lease's id, and then puts the longest time first. */
+static int compare_ttls(const void *one, const void *other)
+{
+    const struct restored_ttl *a = one, *b = other;
+    if (a->lease != b->lease)
+        return a->lease < b->lease ? -1 : 1;
+    return (a->ttl_ms < b->ttl_ms) - (a->ttl_ms > b->ttl_ms);
+}
+
+/* Chooses a time to live for each lease that a key had at the revision being restored, and that has
+ * ended since.  Call this before statemachine_restore, which brings those leases back.  Keys that
+ * shared a lease get the longest of their times, so that none of them expires early. */
+static enum err choose_ttls(struct restore *restore)
+{
+    struct restore_point *point = &restore->point;
+    if (point->revision == statemachine_revision(restore->sm))
+        return OK;
+    enum err err =
+        state_keys_visit(restore->sm, point->revision, (struct list_query){ .keys_only = true },
+                         &(struct key_visitor){ note_ended_lease, NULL, restore });
+    if (err != OK || point->n_ttls == 0)
+        return err;
+    qsort(restore->ttls, point->n_ttls, sizeof *restore->ttls, compare_ttls);
+    size_t n_leases = 1;
+    for (size_t i = 1; i < point->n_ttls; i++)
+        if (restore->ttls[i].lease != restore->ttls[n_leases - 1].lease)
+            restore->ttls[n_leases++] = restore->ttls[i];
+    point->ttls = restore->ttls;
+    point->n_ttls = n_leases;
+    return OK;
 }
 
 /* data_directory_restore calls this callback to edit the restored state.  The callback undoes all
@@ -179,7 +199,7 @@ static enum err edit_state(void *arg, struct state_store *state)
     enum err err = statemachine_new(state, &restore->sm);
     struct statemachine *sm = restore->sm;
     if (err == OK)
-        err = count_unknown_ttls(restore);
+        err = choose_ttls(restore);
     for (bool done = false; err == OK && !done;) {
         uint64_t work = WORK_SLICE;
         err = statemachine_restore(sm, &restore->point, &work, &done);
@@ -278,6 +298,7 @@ static int create_directory(const char *path, const struct options *options,
     }
     statemachine_free(restore->replayed);
     statemachine_free(restore->sm);
+    free(restore->ttls);
     bool has_replay_failed = source->file.message[0] != '\0';
     return err == OK ? EXIT_STATUS_OK
                      : refuse_directory(err, has_replay_failed ? source->file.message : message);

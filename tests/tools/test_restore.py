@@ -317,7 +317,8 @@ class Moments(unittest.TestCase):
             db.batch([holdfast.op.delete("deleted"), holdfast.op.delete("later")])
             file = save(node, "backup")
             warning = "lacks the time to live of 1 key "
-            self.assertIn(warning, run("export", f"--backup={file}", at).stderr)
+            for source in f"--backup={file}", f"--endpoints={node.url}":
+                self.assertIn(warning, run("export", source, at).stderr)
             for flags, ttl_ms in ((), 60_000), (("--unknown-ttl=720h",), 720 * 3600_000):
                 wipe(cluster)
                 self.assertIn("--unknown-ttl", run("restore", file, at, *node.flags(), "--unknown-ttl=999ms").stderr)
@@ -326,14 +327,25 @@ class Moments(unittest.TestCase):
                 self.assertEqual([ask(node, "GET", f"/kv/{key}").json()["lease_ttl_ms"] for key in ("kept", "deleted")],
                                  [60_000, ttl_ms])
 
-    def test_a_key_that_was_rewritten_later_is_exported_with_its_newer_time_to_live(self):
+    def test_a_key_that_was_rewritten_later_is_exported_and_restored_with_its_newer_time_to_live(self):
         with Cluster(1) as cluster, cluster.client() as db:
             node = cluster.wait_ready()
+            shared = ask(node, "POST", "/leases", {"ttl": "1h"}).json()["lease"]
+            for key in "moved", "revoked":
+                db.put(key, "", lease=shared)
             at = f"--at={db.put('session', 'old', ttl=7200)}"
             db.put("session", "new", ttl=3600)
-            exported = output_of("export", f"--backup={save(node, 'backup')}", at)
+            db.put("moved", "", ttl=900)
+            ask(node, "DELETE", f"/leases/{shared}")
+            file = save(node, "backup")
+            exported = output_of("export", f"--backup={file}", at)
             self.assertIn('"ttl_ms":3600000', exported)
             self.assertEqual(exported, output_of("export", at, f"--endpoints={node.url}", "--timeout=60s"))
+            wipe(cluster)
+            self.assertIn("lacks the time to live of 1 key ", run("restore", file, at, *node.flags()).stderr)
+            cluster.start().wait_ready()
+            self.assertEqual([ask(node, "GET", f"/kv/{key}").json()["lease_ttl_ms"] for key in ("session", "moved", "revoked")],
+                             [3600_000, 900_000, 900_000])
 
     def test_any_moment_of_a_backup_is_restored_or_exported(self):
         with Cluster(1) as cluster, cluster.client() as db:

@@ -22,6 +22,7 @@
 #include <holdfast/pattern.h>
 #include <holdfast/progress.h>
 #include <holdfast/slice.h>
+#include <holdfast/state_keys.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_reads.h>
 #include <holdfast/text.h>
@@ -43,6 +44,17 @@ static bool end_page(const struct export_writer *writer)
     return !ferror(stdout);
 }
 
+static void warn_of_unknown_ttls(uint64_t n_keys)
+{
+    if (n_keys == 0)
+        return;
+    progress_line_clear();
+    fprintf(stderr,
+            "holdfast: the history lacks the time to live of %s whose lease ended after the "
+            "exported revision; the export gives such keys %llu seconds\n",
+            COUNTED(n_keys, "key"), LEASE_TTL_UNKNOWN_MS / 1000);
+}
+
 /* ---- from a cluster */
 
 static void write_kv(struct export_writer *writer, const struct holdfast_kv *kv)
@@ -60,6 +72,7 @@ static int export_cluster(struct session *session, struct holdfast_range range,
     /* The cursor is copied out of its page, so that the page can be freed before the next one is
      * fetched. */
     struct blob *cursor = NULL;
+    uint64_t unknown_ttls = 0;
     /* Turn off --output=json, which would print an error to standard output, where it would become
      * a line of the export. */
     session->flags.json = false;
@@ -73,8 +86,11 @@ static int export_cluster(struct session *session, struct holdfast_range range,
                        ? client_fail_with(session, page, COMPACTED_MEANWHILE_HINT)
                        : client_fail(session, page);
         }
-        for (size_t i = 0; i < page->n_kvs; i++)
+        for (size_t i = 0; i < page->n_kvs; i++) {
             write_kv(writer, &page->kvs[i]);
+            if (page->kvs[i].lease_ttl_unknown)
+                unknown_ttls++;
+        }
         if (!page->more)
             export_write_end(writer, page->revision);
         cursor = page->more ? blob_copy(slice_of(page->cursor, strlen(page->cursor) + 1)) : NULL;
@@ -82,6 +98,7 @@ static int export_cluster(struct session *session, struct holdfast_range range,
         holdfast_result_free(page);
     } while (end_page(writer) && cursor != NULL);
     blob_unref(cursor);
+    warn_of_unknown_ttls(unknown_ttls);
     return COMMAND_OK;
 }
 
@@ -95,38 +112,27 @@ struct backup_export {
     uint64_t unknown_ttls;
 };
 
+static void write_stored_key(void *arg, const struct kv_item *kv, const struct key_lease *lease)
+{
+    struct backup_export *export = arg;
+    if (lease->has_ended)
+        export->unknown_ttls++;
+    export_write_item(export->writer, &(struct export_item){ kv->key, kv->value, lease->ttl_ms,
+                                                             lease->single ? 0 : kv->lease });
+}
+
+static bool end_stored_page(void *arg)
+{
+    const struct backup_export *export = arg;
+    return end_page(export->writer);
+}
+
 static enum err write_state(void *arg, struct statemachine *sm, uint64_t revision)
 {
     struct backup_export *export = arg;
-    struct export_writer *writer = export->writer;
-    struct list_query query = { .prefix = export->prefix, .match = export->match };
-    struct blob *after = NULL;
-    enum err err = OK;
-    for (bool more = true; err == OK && more && end_page(writer);) {
-        struct list_result page = { 0 };
-        struct kv_item kv;
-        uint64_t work = UINT64_MAX;
-        err = statemachine_list(sm, kv_view_at(revision), &query, &page, &work);
-        for (size_t at = 0; err == OK && kv_page_next(&page.items, &at, &kv);) {
-            struct key_lease lease;
-            err = statemachine_listed_lease(sm, &kv, &lease);
-            if (err != OK)
-                break;
-            if (lease.has_ended)
-                export->unknown_ttls++;
-            export_write_item(writer, &(struct export_item){ kv.key, kv.value, lease.ttl_ms,
-                                                             lease.single ? 0 : kv.lease });
-        }
-        more = page.more;
-        if (more) {
-            blob_unref(after);
-            after = blob_ref(page.last);
-            query.after = blob_slice(after);
-        }
-        list_result_clear(&page);
-    }
-    blob_unref(after);
-    return err;
+    const struct list_query query = { .prefix = export->prefix, .match = export->match };
+    return state_keys_visit(sm, revision, query,
+                            &(struct key_visitor){ write_stored_key, end_stored_page, export });
 }
 
 static int export_backup(const struct client_flags *flags, const struct holdfast_range *range,
@@ -141,11 +147,8 @@ static int export_backup(const struct client_flags *flags, const struct holdfast
     int status = err == OK ? COMMAND_OK : backup_file_fail(&source.file, err);
     if (err == OK && !ferror(stdout))
         export_write_end(writer, source.revision);
-    if (err == OK && export.unknown_ttls > 0)
-        fprintf(stderr,
-                "holdfast: the backup's history lacks the time to live of %s whose lease ended "
-                "after that moment; the export gives such keys %llu seconds\n",
-                COUNTED(export.unknown_ttls, "key"), LEASE_TTL_UNKNOWN_MS / 1000);
+    if (err == OK)
+        warn_of_unknown_ttls(export.unknown_ttls);
     backup_source_close(&source);
     return status;
 }

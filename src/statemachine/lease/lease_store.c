@@ -44,6 +44,7 @@
 #include <holdfast/statemachine.h>
 #include <holdfast/statemachine_leases.h>
 #include <holdfast/statemachine_members.h>
+#include <holdfast/statemachine_restore.h>
 
 #include <stdlib.h>
 #include <string.h>
@@ -788,18 +789,37 @@ enum err leases_expire_keys(struct statemachine *sm, const struct command *comma
 
 /* ---- restores */
 
-enum err leases_convert_placeholders(struct statemachine *sm, uint64_t *work, bool *done)
+static int compare_restored(const void *id, const void *ttl)
+{
+    uint64_t a = *(const uint64_t *)id, b = ((const struct restored_ttl *)ttl)->lease;
+    return (a > b) - (a < b);
+}
+
+static const struct restored_ttl *find_restored_ttl(const struct restore_point *point, uint64_t id)
+{
+    if (point->n_ttls == 0)
+        return NULL;
+    return bsearch(&id, point->ttls, point->n_ttls, sizeof *point->ttls, compare_restored);
+}
+
+enum err leases_convert_placeholders(struct statemachine *sm, const struct restore_point *point,
+                                     uint64_t *work, bool *done)
 {
     const struct lease *lease = statemachine_next_lease(sm, sm->leases->converted_id);
     for (; lease != NULL && *work > 0;
          lease = statemachine_next_lease(sm, sm->leases->converted_id)) {
-        const struct lease_info info = lease->info;
+        struct lease_info info = lease->info;
+        const struct restored_ttl *restored = find_restored_ttl(point, info.id);
         sm->leases->converted_id = info.id;
         work_spend(work, WORK_RECORD);
-        if (!info.single || lease->n_keys != 1)
-            continue;
-        leases_drop(sm, info.id);
-        own_leases_create(&sm->leases->own, info.id, info.ttl_ms, sm->leases->clock_ms);
+        if (restored != NULL)
+            info.ttl_ms = restored->ttl_ms;
+        if (info.single && lease->n_keys == 1) {
+            leases_drop(sm, info.id);
+            own_leases_create(&sm->leases->own, info.id, info.ttl_ms, sm->leases->clock_ms);
+        } else if (restored != NULL) {
+            replace(sm, &info, lease->renewal);
+        }
     }
     *done = lease == NULL;
     return leases_store_error(sm);

@@ -15,6 +15,7 @@
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
+struct restore_point;
 struct due_cursor;
 struct lease;
 struct statemachine;
@@ -138,8 +139,10 @@ bool leases_have_unused(const struct statemachine *sm);
  * If a restored key names an unknown lease, the restore creates a placeholder lease in memory.
  * With backups of an early format, that happens for every key with a time to live.  This function
  * replaces each placeholder that has exactly one key by the kind of lease that a put with a time to
- * live creates.  That kind is stored only on disk, and KV_TOUCH can restart it. */
-MUST_CHECK enum err leases_convert_placeholders(struct statemachine *sm, uint64_t *work,
+ * live creates.  That kind is stored only on disk, and KV_TOUCH can restart it.  A placeholder
+ * that `point->ttls` lists gets that time to live. */
+MUST_CHECK enum err leases_convert_placeholders(struct statemachine *sm,
+                                                const struct restore_point *point, uint64_t *work,
                                                 bool *done);
 
 #endif
