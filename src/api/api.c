@@ -7,6 +7,7 @@
 #include "http_worker.h"
 #include "routes.h"
 #include "security/password_hasher.h"
+#include "status_push.h"
 #include "task_queue.h"
 
 #include <holdfast/blob.h>
@@ -30,7 +31,7 @@ static enum err fail_to_start(const struct api *api, char *message)
 static enum err start_workers(struct api *api, char *message)
 {
     unsigned threads = api->config.http_threads;
-    if (threads > 0 && !task_inbox_init(&api->inbox, api->base))
+    if (threads > 0 && !(task_inbox_init(&api->inbox, api->base) && status_push_start(api)))
         return fail_to_start(api, message);
     for (unsigned i = 0; i <= threads; i++) {
         struct worker *worker = &api->workers[i];
@@ -123,6 +124,7 @@ bool api_idle(struct api *api)
 void api_detach(struct api *api)
 {
     hasher_stop(api);
+    status_push_stop(api);
     for (unsigned i = 0; i < api->n_workers; i++)
         worker_join(&api->workers[i]);
     if (api->inbox.event != NULL)

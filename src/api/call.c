@@ -312,6 +312,7 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
         call_end(call);
         return;
     }
+    call->worker->status_push.is_superseded = true;
     call_from_main(call, call->worker, next);
 }
 

@@ -322,7 +322,8 @@ void call_from_main(struct call *call, struct worker *worker, void (*next)(struc
  * or if call->op is in progress again, returns the worker's cached status (worker_node_status). */
 const struct node_status *call_node_status(struct call *call);
 /* Returns the worker's cached copy of the node's status, and starts a refresh of that cache.  On a
- * worker thread, the result can be slightly out of date. */
+ * worker thread, the result can be slightly out of date, and its clocks can be much older
+ * (status_push.h). */
 const struct node_status *worker_node_status(struct worker *worker);
 /* Returns true if the node authenticates clients, because it runs with --auth or because
  * authentication was enabled through etcd's API. */

@@ -41,13 +41,17 @@ void budgets_record_overload(enum api_budget which)
     overload_record(limits[which]);
 }
 
+bool budgets_need_eviction(struct api *api)
+{
+    return budget_victim(&api->budgets[BUDGET_MEMORY]).excess > 0 ||
+           budget_victim(&api->budgets[BUDGET_WATCHES]).excess > 0;
+}
+
 void budgets_check(struct worker *worker)
 {
-    for (enum api_budget which = BUDGET_MEMORY; which <= BUDGET_WATCHES; which++)
-        if (budget_victim(&worker->api->budgets[which]).excess > 0 &&
-            !evtimer_pending(worker->eviction_timer, NULL))
-            evtimer_add(worker->eviction_timer,
-                        &(struct timeval){ .tv_usec = EVICTION_DELAY_MS * 1000 });
+    if (budgets_need_eviction(worker->api) && !evtimer_pending(worker->eviction_timer, NULL))
+        evtimer_add(worker->eviction_timer,
+                    &(struct timeval){ .tv_usec = EVICTION_DELAY_MS * 1000 });
 }
 
 /* ---- What each call holds */

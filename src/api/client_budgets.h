@@ -30,6 +30,8 @@ void call_release(struct call *call, enum api_budget which, uint64_t amount);
 bool call_reserve_op(struct call *call);
 void call_release_op(struct call *call);
 
+/* Returns true if the budget for memory or for watches is exceeded.  Any thread may call this. */
+bool budgets_need_eviction(struct api *api);
 /* If the budget for memory or for watches is exceeded, starts the worker's eviction timer.  That
  * timer ends calls of the client that uses the most (evict_calls.c). */
 void budgets_check(struct worker *worker);

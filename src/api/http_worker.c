@@ -4,7 +4,6 @@
 #include "http_worker.h"
 
 #include "call.h"
-#include "client_budgets.h"
 #include "etcd/etcd_api.h"
 #include "evict_calls.h"
 #include "respond.h"
@@ -31,7 +30,6 @@ enum {
     PROBE_EVICT_AFTER_MS = 50,
     PROBE_TIMEOUT_MS = 400,
     EVICT_AFTER_MS = 1000,
-    REFRESH_MS = 50,
     /* A worker thread's loop has the libevent priorities 0 (urgent) and 1.  Client sockets and the
      * tasks from other threads both use 1, so neither can starve the other. */
     PRIORITIES = 2,
@@ -241,19 +239,8 @@ void worker_join(struct worker *worker)
 
 /* ---- Setup and teardown */
 
-static void on_refresh(int fd, short what, void *worker)
-{
-    (void)fd, (void)what;
-    worker_node_status(worker);
-    /* All workers share the budgets for memory and for watches.  A request on another worker can
-     * exceed a budget, and this worker may then have to end some of its calls to get below the
-     * limit.  So each worker checks the budgets periodically. */
-    budgets_check(worker);
-}
-
 static bool init_own_loop(struct worker *worker)
 {
-    const struct timeval interval = { 0, REFRESH_MS * 1000 };
     worker->has_thread = true;
     struct event_config *config = event_config_new();
     if (config == NULL)
@@ -267,9 +254,7 @@ static bool init_own_loop(struct worker *worker)
         return false;
     task_outbox_init(&worker->to_main, worker->base, &worker->api->inbox);
     task_outbox_init(&worker->from_main, worker->api->base, &worker->inbox);
-    worker->refresh = event_new(worker->base, -1, EV_PERSIST, on_refresh, worker);
-    return task_inbox_init(&worker->inbox, worker->base) && worker->refresh != NULL &&
-           event_add(worker->refresh, &interval) == 0;
+    return task_inbox_init(&worker->inbox, worker->base);
 }
 
 bool worker_init(struct worker *worker, struct api *api, struct event_base *base)
@@ -304,8 +289,6 @@ void worker_fini(struct worker *worker)
         task_outbox_fini(&worker->from_main);
         task_outbox_fini(&worker->to_main);
         task_inbox_fini(&worker->inbox);
-        if (worker->refresh != NULL)
-            event_free(worker->refresh);
         if (worker->base != NULL)
             event_base_free(worker->base);
     }

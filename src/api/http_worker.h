@@ -13,6 +13,7 @@
 #include "parameters.h"
 #include "security/cross_origin.h"
 #include "security/unprotected_calls.h"
+#include "status_push.h"
 #include "task_queue.h"
 
 #include <holdfast/api.h>
@@ -101,7 +102,7 @@ struct worker {
     /* The length of `calls`.  It is atomic because api_idle reads it on the node's thread. */
     atomic_uint_fast64_t n_calls;
 
-    /* The fields from here to `refresh` are used only if the worker has a thread of its own. */
+    /* The fields from here to `status_push` are used only if the worker has a thread of its own. */
     pthread_t thread;
     bool running;
     struct task_inbox inbox;
@@ -110,7 +111,7 @@ struct worker {
      * thread uses this outbox. */
     struct task_outbox from_main;
     struct task stop, end;
-    struct event *refresh; /* A timer that keeps `cached_status` up to date. */
+    struct status_push status_push; /* Keeps `cached_status` up to date. */
 
     /* A cached copy of the node's status, for the headers of responses that are sent without asking
      * the node. */
@@ -138,8 +139,8 @@ struct worker {
 struct api {
     struct api_config config;
     struct event_base *base;
-    /* Only call.c submits requests to the node.  Other files call only the node's thread-safe
-     * getters. */
+    /* Only call.c submits requests to the node.  status_push.c reads its status on the node's
+     * thread.  Other files call only the node's thread-safe getters. */
     struct node *node;
     struct identity identity; /* A copy of the node's identity, which any thread may read. */
     struct parameter_defaults defaults;
@@ -177,6 +178,7 @@ struct api {
     struct worker *workers;
     unsigned n_workers;
     struct task_inbox inbox; /* Receives the tasks that worker threads send to the node's thread. */
+    struct event *status_check; /* The timer of status_push.c.  NULL without HTTP threads. */
 };
 
 /* Initialises a worker that runs on the event loop `base`.  If `base` is NULL, the worker gets its

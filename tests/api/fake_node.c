@@ -125,6 +125,11 @@ void node_free(struct node *node)
     free(node);
 }
 
+void node_status(const struct node *node, struct node_status *out)
+{
+    *out = node->status;
+}
+
 void node_stats(struct node *node, struct node_stats *out)
 {
     memset(out, 0, sizeof *out);

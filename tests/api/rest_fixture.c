@@ -32,6 +32,12 @@ static uint64_t now_us(void *arg)
     return clock_monotonic_us();
 }
 
+static uint64_t wall_ms(void *arg)
+{
+    (void)arg;
+    return clock_wall_ms();
+}
+
 static uint64_t cpu_us(void *arg)
 {
     (void)arg;
@@ -66,6 +72,7 @@ void rest_init(struct rest *rest, const struct rest_backend *backend,
         .connections_max = 100,
         .now_ms = now_ms,
         .now_us = now_us,
+        .wall_ms = wall_ms,
         .cpu_us = cpu_us,
         .storage = "memory",
         .lmdb_version = "0.9.24",

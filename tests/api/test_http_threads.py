@@ -1,9 +1,13 @@
 """With --http-threads, worker threads serve the clients, and the node behaves the same."""
 import concurrent.futures
 import contextlib
+import datetime
+import glob
 import hashlib
+import re
 import signal
 import threading
+import time
 import unittest
 
 from support.cluster import PATIENCE, PATIENT, Cluster, main, wait_for
@@ -33,7 +37,38 @@ def pipeline(port, stop):
                     pass
 
 
+def wakeups(node):
+    """How often the node's HTTP threads have slept and been woken."""
+    total = 0
+    for path in glob.glob(f"/proc/{node.process.pid}/task/*/status"):
+        with open(path, encoding="ascii") as file:
+            status = file.read()
+        if status.startswith("Name:\thttp-"):
+            total += int(re.search(r"(?m)^voluntary_ctxt_switches:\s+(\d+)", status)[1])
+    return total
+
+
 class HttpThreads(unittest.TestCase):
+    def test_idle_http_threads_sleep_but_learn_of_changes(self):
+        def mostly_sleep():
+            """Each thread still checks its connections' timeouts twice a second.  Polling would add 20 wake-ups."""
+            before = wakeups(node)
+            time.sleep(1)
+            return before > 0 and wakeups(node) - before < 8 * THREADS
+
+        with Cluster(1, FLAG, environment=PATIENT) as cluster:
+            node = cluster.wait_ready()
+            self.assertEqual(node.request("PUT", "/auth/roles/r", '{"permissions":[{"key":"k","access":"read"}]}').code(), None)
+            revision = node.put("k", b"v").json()["revision"]
+            wait_for("the HTTP threads sleep", mostly_sleep)
+
+            asked_at = time.time()
+            token = node.request("POST", "/auth/tokens", '{"name":"t","roles":["r"],"ttl":"1h"}').json()
+            self.assertGreaterEqual(datetime.datetime.fromisoformat(token["expires"]).timestamp(), asked_at + 3600 - 0.001,
+                                    "a token's lifetime starts now, and not when its thread last woke up")
+            for _ in range(8 * THREADS): # a thread answers this route without asking the node
+                self.assertGreaterEqual(int(node.request("GET", "/version").headers["Holdfast-Revision"]), revision)
+
     def test_a_pipelining_client_does_not_starve_others(self):
         with Cluster(1, "--http-threads=1", "--storage=memory") as cluster: # only the clients can delay it
             node, stop = cluster.wait_ready(), threading.Event()

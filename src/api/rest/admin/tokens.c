@@ -11,6 +11,7 @@
 #include "auth_json.h"
 #include "roles.h"
 
+#include <holdfast/arithmetic.h>
 #include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/command_auth.h>
@@ -106,8 +107,10 @@ void tokens_post(struct call *call)
         token_make(&token, secret);
         if (token.certificate)
             memset(token.digest, 0, sizeof token.digest);
+        /* The clock in an HTTP thread's cached status stands still while the node is idle. */
         if (ttl_ms > 0)
-            token.expires_ms = call_node_status(call)->clock_ms + ttl_ms;
+            token.expires_ms =
+                max_u64(call_node_status(call)->clock_ms, call_wall_ms(call)) + ttl_ms;
         call_write(call, command_encode_token(&token), on_created);
     } else {
         call_fail(call, &problem);
