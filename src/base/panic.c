@@ -8,6 +8,17 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#ifdef __SANITIZE_ADDRESS__
+/* In the build of `scripts/check --asan`, undefined behaviour executes a trap instruction.  These
+ * options make AddressSanitizer report that trap with a stack trace.  The function is in this file
+ * because the program and every C test link it. */
+const char *__asan_default_options(void);
+const char *__asan_default_options(void)
+{
+    return "handle_sigill=1:handle_sigtrap=1";
+}
+#endif
+
 static void (*_Atomic exit_hook)(enum exit_status status);
 
 void panic_set_hook(void (*hook)(enum exit_status status))
