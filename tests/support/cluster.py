@@ -53,6 +53,8 @@ PATIENT = {"HOLDFAST_ELECTION_TIMEOUT": f"{max(3000, 600 * PATIENCE):.0f}-{max(4
            "HOLDFAST_TIMEOUT": "30s"}
 # The longest pause between two looks at a cluster that is electing its leader.
 ELECTION_POLL_S = 0.2
+# While a cluster has no leader and its logs do not grow, its nodes are asked only this often.
+SILENT_ELECTION_POLL_S = 1.0
 
 
 def env_int(name, default):
@@ -366,16 +368,36 @@ class Cluster:
                    if status and status["state"] == "leader"]
         return max(leaders)[2] if leaders else None
 
+    def leader_poll(self):
+        """A function like `leader`, for repeated calls during an election.
+
+        An election can take seconds, and asking the nodes all that time would cost as much processor time as starting
+        them.  A node logs that it has become the leader, so the function asks again only when a log has grown, or after
+        SILENT_ELECTION_POLL_S."""
+        leaderless_sizes, ask_again_at = None, 0.0
+
+        def poll():
+            nonlocal leaderless_sizes, ask_again_at
+            sizes = [os.path.exists(node.log_path) and os.path.getsize(node.log_path) for node in self.nodes]
+            if sizes == leaderless_sizes and time.monotonic() < ask_again_at:
+                return None
+            leader = self.leader()
+            leaderless_sizes, ask_again_at = None if leader else sizes, time.monotonic() + SILENT_ELECTION_POLL_S
+            return leader
+        return poll
+
     def wait_leader(self, seconds=60.0):
-        return wait_for("a node leads", self.leader, seconds, longest_pause=ELECTION_POLL_S)
+        return wait_for("a node leads", self.leader_poll(), seconds, longest_pause=ELECTION_POLL_S)
 
     def wait_ready(self, seconds=60.0):
         """All running nodes know the same leader, and it takes writes; returns it."""
+        find_leader = self.leader_poll()
+
         def ready():
             for node in self.nodes:
                 if node.process and not node.running() and not node.process.ended_by_us:
                     raise AssertionError(f"{node.name} ended with status {node.process.poll()}")
-            leader = self.leader()
+            leader = find_leader()
             if leader is None:
                 return None
             term = leader.status()
