@@ -1,6 +1,7 @@
 /* main.c - holdfast-sim: runs clusters in virtual time, from seeds. */
 #include "tests/sim/mutants.h"
 #include "tests/sim/runner.h"
+#include "tests/support/large_blocks.h"
 
 #include <getopt.h>
 #include <inttypes.h>
@@ -106,6 +107,7 @@ int main(int argc, char **argv)
         fputs(usage, a.help ? stdout : stderr);
         return a.help ? 0 : 2;
     }
+    map_large_blocks_afresh();
     if ((a.mutants || a.mutant != NULL) && n_planted == 0)
         return call_mutants(argv);
     if (a.mutants)

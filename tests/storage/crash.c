@@ -3,6 +3,8 @@
  * pages. */
 #include "crash.h"
 
+#include "tests/support/large_blocks.h"
+
 #include <check.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -292,6 +294,7 @@ int fallocate(int fd, int mode, off_t offset, off_t size)
 
 struct crash_shared *crash_shared_new(void)
 {
+    map_large_blocks_afresh(); /* a crash test opens the stores again for each step */
     void *memory = mmap(NULL, sizeof(struct crash_shared), PROT_READ | PROT_WRITE,
                         MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     ck_assert_ptr_ne(memory, MAP_FAILED);
