@@ -12,6 +12,8 @@ from support import ram_disk
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 NOBODY = 65534
+# Creating a dependency file for each source takes half of configure's time.  Only the test's last build has these files.
+NO_DEPENDENCIES = "--disable-dependency-tracking"
 
 
 class InACopy(unittest.TestCase):
@@ -80,7 +82,7 @@ class Building(InACopy):
         self.assertIn("needs a release of LMDB 0.9", self.shell("./configure CPPFLAGS=-Iother", status=1))
         self.assertIn("needs a 64-bit machine",
                       self.shell("./configure CPPFLAGS='-U__SIZEOF_POINTER__ -D__SIZEOF_POINTER__=4'", status=1))
-        self.shell("./configure --disable-hardening CFLAGS=-O0")
+        self.shell(f"./configure --disable-hardening {NO_DEPENDENCIES} CFLAGS=-O0")
         self.shell("scripts/demo --nodes=0", status=2) # builds the program
         with open(f"{TOP}/scripts/demo", "rb") as script, ram_disk.used():
             fcntl.flock(script, fcntl.LOCK_EX) # test_demo.py needs the same ports
@@ -92,7 +94,7 @@ class Building(InACopy):
         unfixed = "configure_in build EVENT_LIBS='../other/unfixed.o -levent'"
         self.assertIn("--disable-libevent-check", self.shell(unfixed, "--yes", status=1))
         self.assertIn("CVE-2026-63385", self.shell("grep ^CVE build/config.log"))
-        self.assertIn("WARNING", self.shell(f"HOLDFAST_CONFIGURE_FLAGS=--disable-libevent-check {unfixed}"))
+        self.assertIn("WARNING", self.shell(f"HOLDFAST_CONFIGURE_FLAGS='--disable-libevent-check {NO_DEPENDENCIES}' {unfixed}"))
         self.shell("configure_in build && make -C build libraft.a", "--yes")
 
 
