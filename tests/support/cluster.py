@@ -8,6 +8,7 @@
 Cluster(2, witness=True) has a third member, `cluster.witness`.  It is the last of `nodes`, and not in `data_nodes()`.
 Each cluster has a temporary directory, which is kept and printed if the test fails.
 """
+import contextlib
 import http.client
 import json
 import os
@@ -19,6 +20,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import unittest
 import urllib.parse
@@ -51,10 +53,16 @@ STABLE_LEADER = {"HOLDFAST_ELECTION_TIMEOUT": f"{600 * PATIENCE:.0f}-{1000 * PAT
 # seconds.  Each election among several nodes takes three seconds, also the first.
 PATIENT = {"HOLDFAST_ELECTION_TIMEOUT": f"{max(3000, 600 * PATIENCE):.0f}-{max(4000, 1000 * PATIENCE):.0f}ms",
            "HOLDFAST_TIMEOUT": "30s"}
+# The shortest pause between two tries of wait_for, and the longest while no node logs anything.
+POLL_S, SILENT_POLL_S = 0.02, 0.3
 # The longest pause between two looks at a cluster that is electing its leader.
 ELECTION_POLL_S = 0.2
 # While a cluster has no leader and its logs do not grow, its nodes are asked only this often.
 SILENT_ELECTION_POLL_S = 1.0
+# The clusters whose logs wait_for observes.
+OPEN_CLUSTERS = set()
+# THREAD.paths says what this thread has requested since its last call of wait_for: "/status", "other", or both.
+THREAD = threading.local()
 
 
 def env_int(name, default):
@@ -62,23 +70,46 @@ def env_int(name, default):
     return int(os.environ.get(name, default))
 
 
-def wait_for(what, condition, seconds=20.0, every=0.02, longest_pause=0.0):
+def log_sizes(nodes):
+    """Changes whenever one of the nodes logs an event."""
+    sizes = []
+    for node in nodes:
+        with contextlib.suppress(OSError): # not started yet
+            sizes.append(os.path.getsize(node.log_path))
+    return sizes
+
+
+def wait_for(what, condition, seconds=20.0, every=None, longest_pause=0.0):
     """The condition's first true value; fails with `what` after the deadline.
 
     Asking three nodes every 20 ms takes a fifth of a processor under AddressSanitizer.  So the pause between two tries
-    starts at `every` seconds, and grows to a tenth of the time waited so far.  It stops growing at PATIENCE times `every`,
-    which leaves as many tries before the deadline as without patience.  A larger `longest_pause` raises that limit; it
-    suits a condition that stays true, so that a late try cannot miss it."""
-    began = time.monotonic()
+    starts at `every` seconds (default: POLL_S), and grows to a tenth of the time waited so far.  It stops growing at
+    PATIENCE times `every`.  A larger `longest_pause` raises that limit; it suits a condition that stays true, so that a
+    late try cannot miss it.
+
+    Most long waits are for a node's timeout, and the node logs what it does then.  So with PATIENCE, a condition that only
+    asks for /status is tried less often while no node logs anything: the time between tries grows to a fifth of the
+    silence, and at most to SILENT_POLL_S.  To get every try, for a brief state that is not logged, pass `every`."""
+    may_skip = every is None and PATIENCE > 1
+    every = POLL_S if every is None else every
     longest_pause = max(longest_pause, every * PATIENCE)
+    began = logged_at = tried_at = time.monotonic()
+    sizes, THREAD.paths = None, set()
     while True:
-        value = condition()
-        if value:
-            return value
-        waited = time.monotonic() - began
-        if waited > seconds * PATIENCE:
+        now = time.monotonic()
+        is_late = now - began > seconds * PATIENCE
+        observed = list(OPEN_CLUSTERS) if may_skip and THREAD.paths == {"/status"} else []
+        earlier_sizes, sizes = sizes, log_sizes(node for cluster in observed for node in cluster.nodes)
+        if not sizes or sizes != earlier_sizes:
+            logged_at = now
+        if is_late or now - tried_at >= min((now - logged_at) / 5, SILENT_POLL_S):
+            tried_at = now
+            value = condition()
+            if value:
+                return value
+        if is_late:
             raise AssertionError(f"within {seconds * PATIENCE:.0f} s this did not happen: {what}")
-        time.sleep(max(every, min(waited / 10, longest_pause)))
+        time.sleep(max(every, min((time.monotonic() - began) / 10, longest_pause)))
 
 
 class Ports:
@@ -134,6 +165,8 @@ class Connection:
                      http.client.HTTPConnection(host, port, timeout=timeout * PATIENCE))
 
     def request(self, method, path, body=None, headers=None):
+        if hasattr(THREAD, "paths"):
+            THREAD.paths.add("/status" if path == "/status" else "other")
         self.http.request(method, path, body=body, headers=headers or {})
         return Response(self.http.getresponse())
 
@@ -286,6 +319,7 @@ class Cluster:
             self.nodes.append(Node(self, f"node{i + 1}", self.ports.take(), self.ports.take()))
         if witness:
             self.nodes[-1].witness = True
+        OPEN_CLUSTERS.add(self)
 
     @property
     def witness(self):
@@ -317,6 +351,7 @@ class Cluster:
         return self
 
     def close(self):
+        OPEN_CLUSTERS.discard(self)
         for node in self.nodes:
             if node.running():
                 node.resume()
@@ -378,7 +413,7 @@ class Cluster:
 
         def poll():
             nonlocal leaderless_sizes, ask_again_at
-            sizes = [os.path.exists(node.log_path) and os.path.getsize(node.log_path) for node in self.nodes]
+            sizes = log_sizes(self.nodes)
             if sizes == leaderless_sizes and time.monotonic() < ask_again_at:
                 return None
             leader = self.leader()

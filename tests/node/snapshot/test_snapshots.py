@@ -188,7 +188,7 @@ class Snapshots(unittest.TestCase):
                          lambda: compacted_beyond(leader, missed_from), 60)
                 lagging.start()
                 wait_for("it fetches", lambda: (lagging.status() or {}).get("snapshot_fetch")
-                         or fetched(lagging), 60)
+                         or fetched(lagging), 60, every=0.02)
                 # a transfer takes about two seconds at this rate; verifying and installing belong to it
                 time.sleep(random.uniform(0, 3))
                 interrupted += not fetched(lagging)
@@ -220,7 +220,7 @@ class Snapshots(unittest.TestCase):
             wait_for("the log no longer holds what it missed",
                      lambda: compacted_beyond(leader, missed_from), 60)
             lagging.start()
-            wait_for("more than 32 MiB have come", lambda: fetched_bytes(lagging) > 40 << 20, 60)
+            wait_for("more than 32 MiB have come", lambda: fetched_bytes(lagging) > 40 << 20, 60, every=0.02)
             lagging.kill()
             lagging.start()
             wait_for("it has installed a snapshot", lambda: fetched(lagging), 120)
