@@ -361,10 +361,11 @@ class Moments(unittest.TestCase):
             moments = {at: (contents(node, f"&revision={at}"),
                             output_of("export", f"--at={at}", f"--endpoints={node.url}", "--timeout=60s"))
                        for at in (oldest, *random.sample(revisions[6:], 2), revisions[-1])}
-            for keys, _ in moments.values(): # a restore gives 60 s to a key whose lease has ended since
-                for kv in keys.values():
-                    if "lease" in kv and node.request("GET", f"/leases/{kv['lease']}").status == 404:
-                        kv["lease_ttl_ms"] = 60_000
+            for keys, _ in moments.values(): # the keys of a restored lease get the longest of their times to live
+                leased = [kv for kv in keys.values() if "lease" in kv]
+                for kv in leased:
+                    kv.pop("lease_ttl_unknown", None)
+                    kv["lease_ttl_ms"] = max(other["lease_ttl_ms"] for other in leased if other["lease"] == kv["lease"])
             wipe(cluster)
             for at in oldest - 1, latest + 1, "2026-01-01T00:00:00Z":
                 for refused in (run("restore", file, f"--at={at}", *node.flags()),
