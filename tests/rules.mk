@@ -82,8 +82,9 @@ tests/%.o: tests/%.c
 $(filter-out tests/fuzz/%,$(C_PROGRAMS:=.o)): OPTIMIZATION = -O0 -U_FORTIFY_SOURCE
 
 # A folder can give a program more objects as prerequisites, and more archives in MORE_LIBS.
+# tests/support/mark_point.c explains --wrap.
 $(C_PROGRAMS): %: %.o tests/libsupport.a $(PROGRAM_ARCHIVES) libclient.la
-	$(AM_V_CCLD)$(CCLD) $(AM_CFLAGS) $(CFLAGS) $(AM_LDFLAGS) $(LDFLAGS) -o $@ $(filter %.o,$^) \
+	$(AM_V_CCLD)$(CCLD) $(AM_CFLAGS) $(CFLAGS) $(AM_LDFLAGS) $(LDFLAGS) -Wl,--wrap=_mark_point -o $@ $(filter %.o,$^) \
 	    tests/libsupport.a $(MORE_LIBS) $(PROGRAM_LIBS:libclient.la=.libs/libclient.a) $(CHECK_LIBS) $(LIBS)
 
 clean-tests:
