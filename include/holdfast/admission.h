@@ -84,11 +84,12 @@ void admission_renew_login(struct admission *admission, const struct credential 
 
 enum { SEALED_TOKEN_MAX = 292 }; /* The maximum size of an encrypted token, in bytes. */
 
-/* Encrypts the token from the Authorization header `authorization`, for use in a cookie.
- * `credential` must be the result of admission_identify for that header.  The encryption needs
- * `credential->salt`, which the node fills in when it verifies the credential.  So call this only
- * after that verification, unless the token is a root token.  The caller owns the returned blob.
- * Returns NULL if memory is exhausted. */
+/* Encrypts the token in the Authorization header `authorization`, for use in a cookie.  Returns
+ * a blob that the caller owns, or NULL if memory is exhausted.
+ *
+ * `credential` must be the result of admission_identify for that header.  If the cluster issued
+ * the token, the node must also have verified `credential`, because that fills in the salt for
+ * the encryption key. */
 struct blob *admission_seal(const char *authorization, const struct credential *credential);
 /* Like admission_identify, but takes an encrypted token from a cookie.  Returns false if `sealed`
  * is invalid.
@@ -98,10 +99,11 @@ struct blob *admission_seal(const char *authorization, const struct credential *
  * pointer to `sealed` and matches no identity. */
 bool admission_identify_sealed(struct admission *admission, const struct blob *sealed,
                                uint64_t now_ms, struct credential *out);
-/* Decrypts the cookie in `credential->sealed`, and fills in `credential` from the token inside.
- * The caller looks up `credential->id` in the node's state, and passes that record as `stored`.
- * The record's digest and salt yield the decryption key.  `credential` is left unchanged if
- * decrypting fails, or if the cookie holds an expired login token. */
+/* Decrypts the cookie `credential->sealed`, and fills in `credential` from its contents.
+ * Changes nothing if decrypting fails, or if the cookie holds an expired login token.
+ *
+ * `stored` is the cluster's record of the identity `credential->id`.  The decryption key is
+ * derived from `stored->digest` and `stored->salt`. */
 void admission_unseal(struct admission *admission, struct credential *credential,
                       const struct auth_token *stored, uint64_t wall_ms);
 
@@ -167,7 +169,9 @@ uint64_t admission_guess_key(const struct admission *admission, uint64_t login_k
                              struct slice name, const struct auth_token *user,
                              struct slice password);
 bool admission_guess_has_failed(const struct admission *admission, uint64_t guess_key);
-/* Records a wrong password: remembers `guess_key`, and counts one failure for `login_key`. */
+/* Records a login with a wrong password.  The failure counts toward locking out this user at
+ * this address (`login_key`).  The attempt's hash (`guess_key`) is remembered, so that
+ * admission_guess_has_failed recognizes a repetition. */
 void admission_count_bad_login(struct admission *admission, uint64_t login_key, uint64_t guess_key,
                                uint64_t now_ms);
 /* Returns false while `login_key` is locked out after too many failed logins. */

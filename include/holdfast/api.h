@@ -2,8 +2,9 @@
  * (docs/etcd/index.md).
  *
  * The server turns HTTP requests into requests to the node (op.h), and their results into
- * responses.  It may start HTTP threads of its own, but call the functions below only on the thread
- * of the node's event loop. */
+ * responses.  It may start HTTP threads of its own.
+ *
+ * The functions below must be called on the thread of the node's event loop. */
 #ifndef HOLDFAST_API_H
 #define HOLDFAST_API_H
 
@@ -50,8 +51,8 @@ struct api_config {
     uint32_t watch_progress_ms;
     uint32_t slow_ms; /* Requests that take at least this long are logged.  0 turns that off. */
     uint32_t connections_max;
-    /* The limit on the keys and values in one request, in bytes, up to REQUEST_SIZE_MAX.  0 means
-     * REQUEST_SIZE_DEFAULT. */
+    /* The limit on the total size of all keys and values in one request, in bytes.  It may be at
+     * most REQUEST_SIZE_MAX.  0 means REQUEST_SIZE_DEFAULT. */
     uint32_t request_size_max;
     /* The number of HTTP threads, up to HTTP_THREADS_MAX.  With 0, the node's own event loop serves
      * HTTP. */

@@ -35,8 +35,7 @@ enum credential_kind {
 };
 
 enum { AUTH_DIGEST_SIZE = 32, AUTH_SALT_SIZE = 16 };
-/* The field `generation` of struct credential is normally the version number of the user's
- * password.  With this value instead, the credential stays valid when the password changes. */
+/* A credential whose `generation` is GENERATION_ANY stays valid when the password changes. */
 #define GENERATION_ANY UINT32_MAX
 
 struct credential {
@@ -51,23 +50,20 @@ struct credential {
      * changes the stored digest. */
     bool is_confirmed;
     struct {
-        /* These fields are set if the credential is a login token, which a user gets in exchange
-         * for a password.  `key` is a hash of the login token.  It is 0 for any other kind of
-         * credential. */
-        uint64_t key, issued_ms;
+        /* A hash of the login token, which a user gets in exchange for a password.  0 if the
+         * credential is not a login token. */
+        uint64_t key;
+        uint64_t issued_ms; /* When the login token was issued, in milliseconds since 1970. */
     } login;
     uint64_t id;
     unsigned char digest[AUTH_DIGEST_SIZE];
-    /* The salt of the user's password.  The node fills it in when it verifies the credential.
-     * admission_seal encrypts the client's token for use in a cookie, and derives the encryption
-     * key from `digest` and this salt. */
+    /* The salt for deriving the key that encrypts a browser's cookie (admission_seal).  The node
+     * sets it when it verifies the credential. */
     unsigned char salt[AUTH_SALT_SIZE];
     char name[IDENTITY_NAME_MAX + 1];
-    /* A token in encrypted form, from the cookie with which browsers authenticate watches.  NULL if
-     * the request does not use the cookie.  The request owns the blob.
-     *
-     * While this field is set, `id` is the only other field that is known.  The node decrypts the
-     * token with node_host.unseal when it checks the credential. */
+    /* The encrypted token from a browser's cookie.  NULL if the request does not use a cookie,
+     * or once the node has decrypted the token (node_host.unseal).  Before the decryption, the
+     * token's `id` is known, but its `digest` is not.  The request owns the blob. */
     const struct blob *sealed;
     /* A hash of the cookie that `sealed` came from, or 0 if the request has no such cookie.
      * admission.c remembers verified cookies by this hash.  Unlike `sealed`, the hash stays set
@@ -91,22 +87,26 @@ enum auth_area {
     AREA_ALL = AREA_MEMBERS | AREA_BACKUP | AREA_AUTH | AREA_OPERATE,
 };
 
-/* A kind of access to keys.  The enum has two uses, and ACCESS_WRITE differs between them:
- *   - In a permission, it says what is granted.  ACCESS_READ grants reading, ACCESS_WRITE_ONLY
- *     grants writing, and ACCESS_WRITE grants both.
- *   - As an argument of auth_allows_*, it says what to check.  ACCESS_READ checks for reading, and
- *     ACCESS_WRITE checks for writing alone.  Do not pass ACCESS_WRITE_ONLY. */
-enum auth_access { ACCESS_READ = 1, ACCESS_WRITE = 2, ACCESS_WRITE_ONLY = 3 };
+/* The access to keys that a permission grants, or that the auth_allows_* functions check for. */
+enum auth_access {
+    ACCESS_READ = 1,
+    /* A permission with this value grants both writing and reading.  A check for this value asks
+     * only whether writing is allowed. */
+    ACCESS_WRITE = 2,
+    /* Grants writing without reading.  For permissions only: never pass it to auth_allows_*. */
+    ACCESS_WRITE_ONLY = 3
+};
 const char *auth_access_name(enum auth_access access);
 
 enum auth_scope { GRANT_KEY = 1, GRANT_PREFIX = 2, GRANT_ADMIN = 3, GRANT_RANGE = 4 };
-/* Returns the name that the API gives to a permission's `key` field in this scope: "key" for a
- * single key, "prefix" for a prefix, and "start" for a range. */
+/* Returns the name of the JSON member that holds a permission's key: "key" for GRANT_KEY,
+ * "prefix" for GRANT_PREFIX, and "start" for GRANT_RANGE.  Not meaningful for GRANT_ADMIN, which
+ * has no key. */
 const char *auth_scope_name(enum auth_scope scope);
 
-/* One permission of a role.  For example, { GRANT_PREFIX, ACCESS_WRITE, .key = "app/" } allows
- * reading and writing the key "app/a", and listing the prefix "app/x/".  It does not allow listing
- * the prefix "ap", which also covers other keys. */
+/* One permission of a role.  For example, { GRANT_PREFIX, ACCESS_READ, .key = "app/" } allows
+ * reading the key "app/a", and listing the prefix "app/x/".  It does not allow listing the
+ * prefix "ap", which also covers other keys. */
 struct auth_permission {
     enum auth_scope scope;
     /* What is allowed on the keys.  It is 0 for GRANT_ADMIN, which covers no keys. */
@@ -131,9 +131,10 @@ struct auth_role {
     struct auth_permission permissions[ROLE_PERMISSIONS_MAX];
 };
 
-/* The cluster's record of one client identity.  The record is called a token however the client
- * authenticates: with a random secret, a password, or a client certificate.  A token that has a
- * password is also called a user. */
+/* The cluster's record of one client identity.  The client authenticates with a random secret, a
+ * password, or a client certificate.  In all three cases, the record is called a token.  A token
+ * that has a password is also called a user.  A user may authenticate with a client certificate for
+ * `name` instead of the password. */
 struct auth_token {
     uint64_t id;       /* The id is never 0. */
     struct slice name; /* The name of the identity.  No two tokens have the same name. */
@@ -142,12 +143,10 @@ struct auth_token {
     bool certificate;
     /* The SHA-256 of the token's secret.  It is all zeros if `certificate` is true. */
     unsigned char digest[AUTH_DIGEST_SIZE];
-    /* The version number of the password, or 0 if this identity has no password.  It starts at 1,
-     * and grows with each new password.
-     *
-     * An identity with a password is a user.  A user's secret is derived from the password and from
-     * `salt` below.  A user may also authenticate with a client certificate for `name`. */
+    /* The version number of the password, or 0 if there is no password.  It starts at 1, and
+     * grows with each new password. */
     uint32_t generation;
+    /* If there is a password, the secret is derived from the password and this salt. */
     unsigned char salt[AUTH_SALT_SIZE];
     /* When the token expires, in milliseconds since 1970.  0 means that it never expires. */
     uint64_t expires_ms;

@@ -1,15 +1,16 @@
 /* backup_chain.h - reads and writes the files of log entries in a continuous backup.
  *
- * A *chain* is a full backup together with the log entries that were committed after it.  The
- * entries are in a folder next to the full backup, as blocks (entry_block.h):
+ * A *chain* is a full backup together with the log entries that continue it.  The entries are
+ * stored in blocks (entry_block.h), in a folder next to the full backup:
  *
  *     holdfast-20261225T093000.123Z.backup
  *     holdfast-20261225T093000.123Z.backup.log/000000000101-000000000250.entries
  *     holdfast-20261225T093000.123Z.backup.log/000000000251.open
  *
- * A file's name has the indexes of its first and last entry.  New blocks are appended to the *open*
- * file, which is then finished by renaming it.  A finished file never changes.  The entries begin
- * a little before the full backup's last entry, because they are collected during its download.
+ * New blocks are appended to the .open file.  The writer finishes that file by renaming it after
+ * the log indexes of its first and last entry.  A finished file never changes.
+ *
+ * The first file may repeat some entries that the full backup already includes.
  * docs/reference/backup-format.md has the details. */
 #ifndef HOLDFAST_BACKUP_CHAIN_H
 #define HOLDFAST_BACKUP_CHAIN_H
@@ -26,32 +27,36 @@ enum {
      * first entry was written. */
     CHAIN_FILE_BYTES = 32 * 1024 * 1024,
     CHAIN_FILE_MS = 60 * 1000,
-    /* The reader refuses a larger file.  A file can exceed CHAIN_FILE_BYTES by its last block, so
-     * this limit is higher. */
+    /* The reader refuses any file above CHAIN_FILE_BYTES_MAX.  The factor 2 leaves room for a
+     * file's last block, which may extend beyond CHAIN_FILE_BYTES. */
     CHAIN_FILE_BYTES_MAX = 2 * CHAIN_FILE_BYTES,
 };
 
 /* ---- reading */
 
-/* Says how far a chain can be read. */
+/* Describes the intact part of a chain: a full backup and the log entries saved after it. */
 struct chain_extent {
-    /* The number and the total size of the intact blocks.  A plain backup has no blocks. */
+    /* The number and the total size of the intact blocks of log entries.  Both are 0 if only the
+     * full backup exists. */
     uint64_t blocks, bytes;
     struct log_place end; /* The place after the last intact block. */
-    /* The chain has the exact state of each moment from `begin_ms` to `end_ms`. */
+    /* Any point in time from `begin_ms` to `end_ms` can be restored exactly. */
     uint64_t begin_ms, end_ms;
-    struct moment latest; /* The last revision that the intact blocks are known to reach. */
-    /* The highest revision that the cluster is known to have reached.  If the backup was lagging
-     * behind the cluster, this is above `latest`, and the revisions in between are not in the
-     * backup. */
+    /* The last revision that can be restored from this chain, and its time. */
+    struct moment latest;
+    /* The highest revision that the cluster is known to have reached, and its time.  Each block
+     * records the cluster's revision when the block was made.  Saving can lag behind the
+     * cluster, so this revision may be too new to restore. */
     struct moment newest;
     uint64_t cluster_version; /* The cluster version when the chain began. */
 
-    /* The first index of the open file, or 0 if the chain does not end with an open file. */
-    raft_index open_first;
-    /* The size of the open file's intact blocks, and of the incomplete block that follows them.  A
-     * crash leaves such a block, and so does copying the file while it grows. */
-    uint64_t open_bytes, torn_bytes;
+    /* The log index at which the chain's unfinished file (INDEX.open) begins, or 0 if the chain
+     * does not end with such a file. */
+    raft_index open_file_first_index;
+    uint64_t open_bytes; /* The size of the intact blocks in the .open file. */
+    /* The size of the incomplete block at the end of the .open file, or 0.  A crash can leave
+     * such a block, and so can copying the file while it grows. */
+    uint64_t torn_bytes;
 
     /* If a file of entries is missing, is damaged, or comes from another cluster's log, this text
      * names the file.  Otherwise it is empty. */
@@ -62,33 +67,36 @@ struct chain_extent {
 typedef bool chain_block_fn(void *arg, const struct entry_block *block);
 
 /* Reads and verifies the log entries that are stored with `backup` in `folder`, and calls `fn`
- * (unless it is NULL) with each block of entries.  Stops at the first missing, damaged or foreign
- * file.  *out says how far the reading got.  `backup->is_readable` must be true.  It is safe to
- * call this while another process appends entries. */
+ * (unless it is NULL) with each block of entries.  Stops at the first file that is missing, is
+ * damaged, or comes from another cluster's log.  *out says how far the reading got.
+ *
+ * `backup->is_readable` must be true.  Another process may append entries during the call. */
 void chain_read(const char *folder, const struct stored_backup *backup, chain_block_fn *fn,
                 void *arg, struct chain_extent *out);
-/* Returns the revision that the cluster had when the chain of the backup `name` ended, or 0 if the
- * chain has no intact block.  Reads only the chain's last files. */
+/* Returns the revision that the cluster had reached when log entries were last saved for the
+ * backup `name`, or 0 if no intact block of entries exists.  Unlike chain_read, it reads only
+ * the newest files of entries. */
 uint64_t chain_last_revision(const char *folder, const char *name);
 
 /* ---- writing.  Functions that return an int return 0 on success, or an errno value. */
 
 struct chain_writer {
     int folder_fd; /* The folder with the chain's entries, or -1 if the writer is closed. */
-    int fd;        /* The open file, or -1 if it must be opened before the next write. */
-    /* The open file has the entries from `first` to `last`, which take `file_bytes`.  If it has no
-     * entries, `last` is first - 1. */
+    int fd;        /* The file being appended to, or -1 if it is not open yet. */
+    /* The indexes of the first and last log entry in the current file.  If the file is empty,
+     * `last` is first - 1. */
     raft_index first, last;
-    uint64_t file_bytes;
-    /* The time, on the monotonic clock, at which the open file reaches the age CHAIN_FILE_MS.  The
-     * first append from then on closes the file, and writes to a new one. */
+    uint64_t file_bytes; /* The size of the blocks in the current file. */
+    /* The time, on the monotonic clock, at which the current file reaches the age CHAIN_FILE_MS.
+     * The first append from then on finishes the file, and writes to a new one. */
     uint64_t finish_ms;
     uint64_t bytes; /* The size of all blocks of the chain. */
 };
 
-/* Opens a writer that appends log entries to the chain of the backup `name` in `folder`.  The
- * chain's folder for entries must already exist.  `extent` says where the chain ends.  To continue
- * a chain, pass the result of chain_read.  For a new chain, set only `extent->end`. */
+/* Opens a writer that appends log entries to files in the existing directory <folder>/<name>.log.
+ *
+ * To continue a chain, pass the `extent` from chain_read.  To start a new chain, pass a zeroed
+ * extent with `end.index` set to the log index just before the first entry to be written. */
 int chain_writer_open(struct chain_writer *writer, const char *folder, const char *name,
                       const struct chain_extent *extent);
 /* Durably appends the encoded block `bytes`, whose last entry is `last`.  If the current file has
@@ -96,7 +104,9 @@ int chain_writer_open(struct chain_writer *writer, const char *folder, const cha
  * After a failure, the call may be repeated. */
 int chain_writer_append(struct chain_writer *writer, struct slice bytes, raft_index last,
                         uint64_t now_ms);
-/* Finishes the open file if it has entries, and begins an empty one. */
+/* Renames the current file after the log indexes that it covers, for example from 100.open to
+ * 100-250.entries, and creates the next file, 251.open.  An empty current file stays in use
+ * instead. */
 int chain_writer_finish_file(struct chain_writer *writer);
 void chain_writer_close(struct chain_writer *writer);
 

@@ -21,7 +21,7 @@ struct backup_position {
      * that starts again without data repeats the revision numbers, but has a new id. */
     uint64_t timeline;
     uint64_t revision;
-    uint64_t time_ms; /* The time of `revision`. */
+    uint64_t time_ms; /* The wall-clock time at which `revision` was written. */
     /* The id of the cluster that made the backup, and the index of the backup's last log entry. */
     uint64_t cluster, index;
 };

@@ -28,9 +28,9 @@ enum backup_fate {
     BACKUP_UNREADABLE,
 };
 
-/* Decides whether the backup `newest` can replace the backup `old`.  It can if both have the same
- * timeline, and the revision of `old` is not higher than that of `newest`.  Returns BACKUP_EXPIRED
- * in that case, and otherwise the reason to keep `old`. */
+/* Returns BACKUP_EXPIRED if the backup `newest` makes the backup `old` obsolete, and otherwise
+ * the reason to keep `old`.  `old` is obsolete if both backups come from the same history of
+ * revisions (their `timeline`), and its revision is not higher than that of `newest`. */
 enum backup_fate backup_rotation_compare(struct backup_position old, struct backup_position newest);
 
 /* Decides which of the `n` backups to keep and which to delete, and stores the decision for

@@ -25,16 +25,17 @@ struct backup_source {
     const char *folder; /* NULL if the source is a single file. */
     /* The verified full backup from which the requested state is reconstructed. */
     struct backup_file file;
-    /* The revision of the state that was asked for (`when`).  If `replays` is true, the revision is
-     * known only after backup_source_replay. */
+    /* The revision of the requested state.  If `replays` is true, the revision is known only after
+     * backup_source_replay. */
     uint64_t revision;
-    /* The highest revision that the file or the folder knows of.  A restored cluster must continue
-     * above that revision. */
+    /* The highest revision that is recorded anywhere in the source, and its time.  A restored
+     * cluster must continue above that revision. */
     struct moment newest;
     /* True if log entries must be applied to `file` to get the requested state
      * (backup_source_replay). */
     bool replays;
-    /* The moment that was asked for.  An age has been converted to a time. */
+    /* The revision or time that was asked for.  A relative time, such as "15m" for 15 minutes
+     * ago, is stored as an absolute time. */
     struct when when;
 
     /* The remaining fields are private. */
@@ -43,13 +44,19 @@ struct backup_source {
     char path[SUMS_PATH_MAX];
 };
 
-/* Chooses and verifies the files that are needed for the moment `at`, the value of --at.  If `at`
- * is NULL, the newest moment is meant.  `path` must stay valid while *out is in use.  Returns the
- * errors of backup_file_open, or ERR_BAD_REQUEST if the source does not cover the moment. */
+/* Prepares to reconstruct the state at the moment `at`, by choosing and verifying backup files.
+ *
+ * `path` is a backup file or a folder of backups, and must stay valid while *out is in use.
+ *
+ * `at` is a revision or a time, as the user typed it, or NULL for the newest moment.  A cluster
+ * that is rebuilt from scratch reuses revision numbers.  If a folder has backups from before and
+ * after such a rebuild, a revision is looked up only in those from after it.
+ *
+ * Returns the errors of backup_file_open, or ERR_BAD_REQUEST if the backups do not cover `at`. */
 MUST_CHECK enum err backup_source_open(const char *path, const char *at, struct backup_source *out);
-/* Explains in file.message that source->when is a time in the future or before the cluster's first
- * write, names the moments that the source covers, and returns ERR_BAD_REQUEST.  Both
- * backup_source_open and backup_source_replay can find such a time. */
+/* Reports that the requested time, source->when, is in the future or before the cluster's first
+ * write.  The error text goes to source->file.message, and lists the times that can be restored.
+ * Always returns ERR_BAD_REQUEST. */
 MUST_CHECK enum err backup_source_refuse_time(struct backup_source *source);
 /* Call this even if backup_source_open has failed. */
 void backup_source_close(struct backup_source *source);
@@ -73,13 +80,12 @@ MUST_CHECK enum err backup_source_read(struct backup_source *source, backup_read
 
 /* Lists the backups in `folder`, newest first.  Returns 0 or an errno value.
  *
- * backup_folder_list sorts by the time in the file name, but that time may come from a wrong clock.
- * So if two neighbours in that list share one history of revisions (their `timeline`), this
- * function puts the one with the higher revision first. */
+ * The order is by the time in the file name.  A wrong clock can falsify that time, so adjacent
+ * backups are reordered by revision if their revisions are comparable.  They are not comparable
+ * if the cluster was rebuilt from scratch in between (their `timeline` ids differ). */
 int backup_source_list(const char *folder, struct stored_backup **out, size_t *n);
-/* Returns the timeline of the newest readable backup, or 0 if no backup is readable.  `backups`
- * must come from backup_source_list.  If --at gives a revision, it means a revision of this
- * timeline. */
+/* Returns the `timeline` (the id of the history of revisions) of the newest readable backup, or
+ * 0 if no backup is readable.  `backups` must come from backup_source_list. */
 uint64_t backup_source_timeline(const struct stored_backup *backups, size_t n);
 
 #endif

@@ -12,9 +12,8 @@
  *         B asks for 30    granted from the overdraft; A must release 30
  *         B asks for 30    refused, because 60 is more than half of A's 70
  *
- * Authenticated clients ("identities") and anonymous clients are in separate pools, and the rule
- * above applies within each pool.  The authenticated clients may use the whole limit.  The
- * anonymous clients share what is left, but get at least an eighth of the limit.  See
+ * This rule applies separately to two pools of clients.  Authenticated clients may use the whole
+ * limit.  Anonymous clients share what is left, but get at least an eighth of the limit.  See
  * docs/internals/FAIRNESS.md.
  *
  * A budget only counts.  Refusing requests and evicting clients is up to the caller.  All functions
@@ -31,18 +30,8 @@
 /* The caller identifies each client by an arbitrary 64-bit number.  This bit is set in the number
  * of an authenticated client, and clear in that of an anonymous one. */
 #define CLIENT_AUTHENTICATED_BIT (UINT64_C(1) << 63)
-/* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.  The total
- * can reach 1.5 times the limit.  Anonymous clients always get an eighth of the limit, even if
- * authenticated clients use all of it, and each group may exceed its share by a third.  With a
- * limit of 24:
- *
- *   authenticated clients   24 + 8 = 32
- *   anonymous clients        3 + 1 =  4
- *   total                            36
- *
- * There is one exception.  Anonymous clients may have taken more than an eighth before the
- * authenticated clients arrived.  The total can then exceed `ceiling` until the caller evicts
- * anonymous clients. */
+/* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.  A budget
+ * may grant up to 3/2 of its limit (docs/internals/FAIRNESS.md). */
 #define BUDGET_LIMIT_FOR(ceiling) ((ceiling) / 3 * 2)
 
 struct budget {
@@ -51,14 +40,15 @@ struct budget {
     RB_HEAD(budget_clients, budget_holder) clients;
     struct budget_pool {
         uint64_t used;
-        /* True if a small client has asked for more than was left in the pool, whether or not the
-         * request was granted.  A client is small if it would still hold at most half as much as
-         * the largest client.  While the flag is set, budget_victim asks the caller to free
-         * resources of the largest client, until the pool is within its limit again.  That clears
-         * the flag. */
+        /* True if the largest client must release resources for a small one.  Set when a small
+         * client asks for more than is left in the pool.  Cleared when the pool is within its
+         * limit again.
+         *
+         * A client is small if its holdings plus its request are at most half of the largest
+         * client's holdings. */
         bool contested;
         RB_HEAD(budget_amounts, budget_holder) amounts;
-    } identities, anonymous;
+    } identities, anonymous; /* The pools of authenticated and of anonymous clients. */
 };
 
 void budget_init(struct budget *budget, uint64_t limit);
@@ -73,17 +63,17 @@ uint64_t budget_held(struct budget *budget, uint64_t client);
 
 struct budget_victim {
     uint64_t client, held;
-    /* How much the caller must free now, from this client or others, to get back to the limit.  0
-     * if nothing needs to be freed. */
+    /* The amount by which all clients in the victim's pool together exceed the pool's limit, or
+     * 0 if no eviction is needed.  The caller must free this much now, which may take several
+     * evictions. */
     uint64_t excess;
 };
-/* Returns the client that the caller should evict first, and how much that client holds.  The
- * victim is the largest holder in one of the two pools, authenticated or anonymous.  The first rule
- * that applies selects the pool:
- *   1. The authenticated pool, if it exceeds the limit and is `contested` (struct budget_pool).
- *   2. The anonymous pool, if it holds more than an eighth of the limit, or if the
- *      authenticated pool holds nothing.
- *   3. The authenticated pool. */
+/* Returns the client that the caller should evict first: either the anonymous client that holds
+ * the most, or the authenticated client that holds the most.  docs/internals/FAIRNESS.md
+ * explains which of the two is chosen.
+ *
+ * The anonymous pool's limit shrinks as authenticated clients take more.  That pool can thus be
+ * far above its limit until the caller evicts. */
 struct budget_victim budget_victim(struct budget *budget);
 
 #endif

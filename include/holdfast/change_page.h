@@ -33,7 +33,8 @@ void change_page_unref(struct change_page *page);              /* Does nothing f
 /* Returns the changes, which stay valid as long as the page.  For NULL, returns no changes. */
 const struct kv_page *change_page_changes(const struct change_page *page);
 
-/* Names one way to encode a page.  Equal formats must yield equal bytes for the same page. */
+/* Describes one way to encode a page.  The page uses this struct as the key of its cache of encoded
+ * bytes, so two equal structs must produce the same bytes for the page. */
 struct change_format {
     /* Encodes the page, and returns a new reference to the bytes. */
     struct blob *(*encode)(void *arg);

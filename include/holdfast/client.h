@@ -37,14 +37,18 @@
  *
  * UNITS.  Sizes are in bytes, times in milliseconds.  Keys (1 to 8192 bytes) and values (up to 10
  * MiB) may contain any bytes.  Bytes in a result are followed by a NUL that their size does not
- * include.  To leave out an optional `match`, `delimiter` or `key`, set its `data` to NULL.  An
- * empty one is refused, because it is usually a mistake, and would select every key.
+ * include.
+ *
+ * OPTIONAL ARGUMENTS.  To leave out an optional `match`, `delimiter` or `key`, set its `data` to
+ * NULL.  Passing an empty string instead is an error, so that a string that is empty by mistake
+ * does not select every key.
  *
  * BLOCKING AND RETRIES.  A call returns at its deadline at the latest (after 5 s by default).
  * Until then it tries one node after another, and backs off with jitter when all have failed.  It
  * repeats a request only when that is safe: if the request was never sent, a node reports it as not
- * applied, it is a read, or it is a write with an idempotency key.  The cluster applies all writes
- * with the same idempotency key only once, and the library generates such a key for each write.
+ * applied, it is a read, or it is a write with an idempotency key.  The library generates an
+ * idempotency key for each write.  The cluster recognizes a repeated write by that key, and does
+ * not apply it again.
  *
  * A write ends with the outcome HOLDFAST_UNKNOWN if the deadline passes while it may have been
  * applied, or if its response is lost and the cluster did not accept its idempotency key.  Only the
@@ -55,8 +59,10 @@
  * and asks it first.  Unless `only_endpoints` is set, it also learns the other members, so a handle
  * still works when the nodes that it was opened with are gone.  A node that has not served a
  * request lately is first asked whether it is ready, and is skipped if it is not.  The library
- * never follows a remote node to a loopback address, or an https node to http.  It ignores proxy
- * settings in the environment, raises no signals, and needs no initialisation.
+ * ignores a loopback address that it learns from a remote node, and an http address that it learns
+ * from an https node.
+ *
+ * ENVIRONMENT.  The library ignores proxy settings, raises no signals, and needs no initialisation.
  *
  * SECURITY.  The library sends nothing to an https node before it has verified the node's
  * certificate.  It sends the token over plain HTTP only to this machine, whether the URL comes from
@@ -263,12 +269,13 @@ struct holdfast_call {
     /* Makes a get or a list read the data as it was in the past.  The text is a revision ("4711"),
      * a time ("2026-12-25T09:30:00Z"), an age ("15m") or "now".  NULL means now. */
     const char *at;
-    /* How long a transaction may wait for its comparisons to hold, or a batch for each of its pops
-     * to find a key.  0 means no waiting, and the maximum is HOLDFAST_CALL_WAIT_MAX_MS.  When the
-     * time is up, the request runs anyway, like a request that does not wait.
+    /* How long the node may hold the request until it can succeed.  A transaction waits until
+     * all its comparisons hold.  A batch waits until all its pop operations find a key.  When
+     * the time is up, the request runs anyway.  0 means no waiting, and the maximum is
+     * HOLDFAST_CALL_WAIT_MAX_MS.
      *
-     * The call may take `wait_ms` plus its timeout.  If a node fails, the call spends what is left
-     * of `wait_ms` on another node. */
+     * The call may take `wait_ms` plus its timeout.  If a node fails, the call spends what is
+     * left of `wait_ms` on another node. */
     uint64_t wait_ms;
 };
 #define HOLDFAST_CALL_WAIT_MAX_MS 600000
@@ -332,7 +339,8 @@ struct holdfast_reverted {
     uint64_t to;                    /* The earlier revision whose state was restored. */
     const char *time;               /* The time of the revision `to`, or "" if it is not known. */
     uint64_t put, deleted, skipped; /* The numbers of keys that were put, deleted and left alone. */
-    /* The affected keys in key order, but at most 100 for each action. */
+    /* A sample of the keys, in key order: up to 100 that were put, up to 100 that were deleted,
+     * and up to 100 that were skipped. */
     const struct holdfast_reverted_key *keys;
     size_t n_keys;
 };
@@ -350,8 +358,10 @@ enum holdfast_op_type {
      * new key that sorts after all keys appended earlier. */
     HOLDFAST_OP_APPEND,
     /* Takes an item from a queue: returns and deletes the first key under the prefix in the
-     * operation's `key`.  If `extras->to` is set, the item is marked as taken instead of
-     * deleted. */
+     * operation's `key`.
+     *
+     * If the operation gives a second prefix in `extras->to`, the item is not deleted.  The pop
+     * creates a marker key under that prefix instead, and later pops skip the marked item. */
     HOLDFAST_OP_POP,
     HOLDFAST_OP_TOUCH, /* Makes the key expire `ttl_ms` from now, as holdfast_touch does. */
     /* Like HOLDFAST_OP_ADD, but fails if the sum is below `extras->min` or above `extras->max`.
@@ -374,9 +384,11 @@ struct holdfast_op_result {
     uint64_t deleted; /* The number of keys that a delete or a delete by prefix removed. */
     bool created;     /* True if a set, an add or an append created the key. */
     bool more;        /* True if a list has further keys beyond its limit. */
-    /* The number of items in `holdfast_result.kvs` that belong to this operation.  They follow the
-     * items of the earlier operations.  A list operation has one item for each key.  A pop
-     * operation that moves a key to the prefix `extras->to` has one item, for the new key. */
+    /* The number of elements in `holdfast_result.kvs` that belong to this operation.  They follow
+     * the elements of the earlier operations.
+     *   - For a list, they are the keys that were found.
+     *   - A pop with the option `to` leaves its item in the queue, and creates a key that marks
+     *     the item as taken.  That new key is the only element. */
     uint32_t n_kvs;
     /* For a list operation with a delimiter, the number of items in `holdfast_result.prefixes` that
      * belong to this operation.  They follow the items of the earlier operations. */
@@ -435,8 +447,9 @@ struct holdfast_result {
     size_t n_kvs;
     bool created;     /* True if a put created the key, and false if it replaced a value. */
     uint64_t deleted; /* The number of keys that a delete or a delete by prefix removed. */
-    /* For a list, the number of keys and prefixes in this page.  With `count_only`, the number of
-     * keys in the whole range. */
+    /* For a list, the number of keys and prefixes in this page, or with `count_only`, the number
+     * of keys in the whole range.  For holdfast_compact, the number of revisions that it
+     * discards. */
     uint64_t count;
     /* True if a list or a history has another page.  Pass `cursor` in the next call to get it. */
     bool more;
@@ -448,7 +461,8 @@ struct holdfast_result {
      * did. */
     size_t failed_op;
 
-    const struct holdfast_status *status;  /* Only holdfast_status sets this pointer. */
+    /* The node's report about itself, from a call to holdfast_status().  NULL for other calls. */
+    const struct holdfast_status *status;
     const struct holdfast_member *members; /* Only holdfast_info returns the members. */
     size_t n_members;
 
@@ -462,22 +476,23 @@ struct holdfast_result {
 
     /* holdfast_history returns `count` changes here, newest first. */
     const struct holdfast_past_change *changes;
-    /* The oldest revision that can still be read, and its time ("" if not known).  holdfast_history
-     * sets both fields, and so does any call that fails with HOLDFAST_COMPACTED.
-     *
-     * holdfast_compact sets them to the oldest revision that remains after the compaction.  It also
-     * sets `count` to the number of revisions that it discards. */
+    /* The oldest revision that can still be read, and its time ("" if not known).  Both are set
+     * by holdfast_history, by holdfast_compact, and by any call that fails with
+     * HOLDFAST_COMPACTED. */
     uint64_t oldest_revision;
     const char *oldest_time;
-    const struct holdfast_reverted *reverted; /* Only holdfast_revert sets this pointer. */
+    /* The keys that holdfast_revert() changed, or would change in a dry run.  NULL for other
+     * calls. */
+    const struct holdfast_reverted *reverted;
 
     /* For a list with a `delimiter`, the prefixes that stand for deeper keys, like the
      * subdirectories in a directory listing.  They are sorted like `kvs`. */
     const struct holdfast_bytes *prefixes;
     size_t n_prefixes;
 
-    /* If an add has failed because the sum was out of range, this is the time until the key
-     * expires.  It is 0 if the key never expires, or is bound to a shared lease. */
+    /* If an increment has failed because the sum was out of range, the time until the counter's
+     * key expires.  A client that uses the counter as a rate limit can retry after this time.  0
+     * if the key has no time to live of its own. */
     uint64_t left_ms;
 };
 
@@ -496,10 +511,12 @@ struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes 
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
                                      struct holdfast_bytes value, const struct holdfast_call *call);
 
-/* Makes the key expire `ttl_ms` from now, without changing its value.  If the key already has a
- * time to live, it keeps its revision.  Otherwise it gets a new revision.  Fails with
- * HOLDFAST_NOT_FOUND if there is no such key, and with HOLDFAST_BAD_REQUEST if the key is bound to
- * a lease. */
+/* Makes the key expire `ttl_ms` from now, without changing its value.  Giving a key a time to
+ * live counts as a write, so the key gets a new revision.  Restarting an existing time to live
+ * does not.
+ *
+ * Fails with HOLDFAST_NOT_FOUND if there is no such key, and with HOLDFAST_BAD_REQUEST if the
+ * key is bound to a lease. */
 struct holdfast_result *holdfast_touch(struct holdfast *db, struct holdfast_bytes key,
                                        uint64_t ttl_ms, const struct holdfast_call *call);
 
@@ -569,11 +586,11 @@ struct holdfast_op {
      *   - set or append: the value to write.
      *   - add: the number to add, as decimal text.  Empty means 1.
      *   - list: the maximum number of keys, as decimal text.  Empty means 1,000.
-     *   - pop with `extras->to`: the value of the key that the pop creates under the prefix `to`.
-     */
+     *   - pop: if `extras->to` is set, the pop creates a key that marks the queue's item as taken.
+     *     `value` is the value of that marker key. */
     struct holdfast_bytes value;
-    /* If true, the whole batch fails unless the key's revision equals `if_revision`.  Must be false
-     * if the operation has a prefix, has `extras`, or is part of a transaction. */
+    /* If true, the whole batch fails unless the key's revision equals `if_revision`.  Allowed
+     * only for a set, get, delete, touch or HOLDFAST_OP_ADD, and never in a transaction. */
     bool conditional;
     union {
         uint64_t if_revision;
@@ -686,8 +703,8 @@ enum holdfast_relation {
 
 struct holdfast_comparison {
     struct holdfast_bytes key;
-    /* If true, `key` is a prefix, and the comparison must hold for every key with that prefix.  It
-     * also holds if there is no such key. */
+    /* If true, `key` is a prefix, and the comparison must hold for every key with that prefix.
+     * If no key has the prefix, the comparison is true. */
     bool is_prefix;
     enum holdfast_aspect aspect;
     enum holdfast_relation relation;
@@ -789,7 +806,7 @@ struct holdfast_lease_options {
 #define HOLDFAST_WAIT_FOREVER UINT64_MAX
 
 /* Gets a new lease from the cluster, and renews it in the background until holdfast_lease_close.
- * On failure, *out is NULL.  Close all leases before you close their handle. */
+ * On failure, *out is NULL.  Close the lease before you call holdfast_close on `db`. */
 struct holdfast_result *holdfast_lease_open(struct holdfast *db,
                                             const struct holdfast_lease_options *options,
                                             struct holdfast_lease **out);
@@ -797,9 +814,12 @@ struct holdfast_result *holdfast_lease_open(struct holdfast *db,
  * holdfast_lease_close.  Fails with HOLDFAST_CONDITION_FAILED if another client still holds the
  * lock after `wait_ms`.  On failure, *out is NULL.
  *
- * The wait outlasts outages of the cluster.  With HOLDFAST_WAIT_FOREVER, a wrong address would
- * therefore go unnoticed.  So unless the callback `retrying` is set, such a call begins with a
- * read, and fails if the cluster does not answer that read within the handle's timeout. */
+ * The function keeps waiting while the cluster is unreachable, and reports the errors to the
+ * callback `options->retrying`.
+ *
+ * If `wait_ms` is HOLDFAST_WAIT_FOREVER and `retrying` is NULL, the function first tests the
+ * connection with a read, and fails if the read times out.  Without that test, a mistyped address
+ * would make it hang silently. */
 struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes name,
                                       const struct holdfast_lease_options *options,
                                       struct holdfast_lease **out);
@@ -852,8 +872,8 @@ struct holdfast_change {
     uint64_t timeline;
 };
 
-/* The arguments of holdfast_watch.  If you start with HOLDFAST_WATCH_INIT and set only `changed`,
- * the watch reports all future changes of all keys. */
+/* The arguments of holdfast_watch.  Start with HOLDFAST_WATCH_INIT, and set the callback
+ * `changed`.  By default, the watch reports all future changes of all keys. */
 struct holdfast_watch {
     size_t size;
     struct holdfast_bytes key; /* To watch one key, set `key`. */
@@ -871,9 +891,9 @@ struct holdfast_watch {
      * `change` is valid only until the function returns.  Return false to end the watch. */
     bool (*changed)(void *arg, const struct holdfast_change *change);
     void *arg;
-    /* When you resume a watch with `from_revision`, pass the `timeline` of the last change that you
-     * received.  The node can then detect that the cluster has been rebuilt since, so that the same
-     * revision numbers refer to different writes.  0 skips that check. */
+    /* To resume a watch safely, copy this id from the last change that you received.  A cluster
+     * that has been rebuilt from scratch reuses old revision numbers for different writes, but
+     * has a new `timeline`.  The node compares the ids to detect that case.  0 skips the check. */
     uint64_t timeline;
     /* If set, only keys that match this pattern are watched.  `*` matches any bytes except `/`, and
      * `**` matches any bytes. */

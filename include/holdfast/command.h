@@ -33,8 +33,9 @@ enum command_type {
     COMMAND_DELETE_ROLE = 4,
     COMMAND_SET_TOKEN = 5,
     COMMAND_DELETE_TOKEN = 6,
-    /* Only advances the state's wall clock to the entry's time stamp, so that tokens expire in an
-     * idle cluster.  This command never has a header. */
+    /* A command that carries nothing, not even the optional header.  The state machine knows the
+     * time only from the time stamps of log entries.  An idle cluster logs this command so that
+     * tokens still expire. */
     COMMAND_TIME = 7,
     COMMAND_HEADER = 8,  /* This is not a command, but the first byte of the optional header. */
     COMMAND_COMPACT = 9, /* Drops the history before a revision. */
@@ -44,13 +45,10 @@ enum command_type {
      * cannot have an idempotency key. */
     COMMAND_KEEP_LEASE = 12,
     COMMAND_EDIT_AUTH = 13, /* Makes one change to users or roles (struct auth_edit). */
-    /* Records that a lease gets keepalives in this term.  The leader logs only the lease's first
-     * keepalive of the term, with this command, and answers the later ones from memory.  Without
-     * the record, the next leader would conclude from the log that the lease had no keepalive
-     * during this term, and would expire the lease too early.
-     *
-     * A key that was put with a time to live has a lease to itself.  For such a lease, every
-     * keepalive is logged with this command, which restarts the time to live. */
+    /* A keepalive that is written to the log, unlike COMMAND_KEEP_LEASE.
+     *   - For a key's time to live, every keepalive is logged, and moves the key's deadline.
+     *   - For an ordinary lease, only the first keepalive of each term is logged.  It tells the
+     *     next leader that unlogged keepalives may have followed until the term ended. */
     COMMAND_RENEW_LEASE = 14,
     COMMAND_UNUSED = 15,          /* No command has this number. */
     COMMAND_BACKUP_VERIFIED = 16, /* Records the time at which a client has verified a backup. */
@@ -62,12 +60,11 @@ enum command_type {
      * keeps the disks from filling up: each write adds its worst-case disk usage (its "charge") to
      * a running total, and is refused if the total would exceed this limit. */
     COMMAND_LIMITS = 19,
-    /* Deletes keys that were put with a time to live and have expired, up to a limit per entry.
-     * Expiry is judged by the lease clock, a replicated time that the log entries advance.  If no
-     * key has expired, the entry only advances that clock.
+    /* Deletes a limited number of keys whose time to live has run out.  If the command has a
+     * list of keys, only those keys are examined.  Otherwise the earliest deadlines go first.
      *
-     * The command normally takes the keys with the earliest deadlines.  If it names keys, it
-     * examines only those keys, and deletes the ones that have expired. */
+     * Deadlines are compared with a replicated clock, which log entries advance.  So this
+     * command is also used just to advance that clock. */
     COMMAND_EXPIRE = 20,
     COMMAND_TYPES,
     /* Upgrade tests use this type to simulate a command from a future release.  Only test builds
@@ -87,21 +84,22 @@ struct blob *command_encode_compact(uint64_t revision);
 struct blob *command_encode_backup_verified(void);
 struct blob *command_encode_announce(const struct member_info *member);
 struct blob *command_encode_time(void);
-/* Encodes a COMMAND_EXPIRE that names no keys. */
+/* Encodes a COMMAND_EXPIRE that names no keys.  The command picks the expired keys with the
+ * earliest deadlines, up to the limits below, and deletes them. */
 struct blob *command_encode_expire(void);
-/* A COMMAND_EXPIRE is full when it has EXPIRE_KEYS_MAX keys, or when its keys have EXPIRE_BYTES_MAX
- * bytes or more.  That keeps the time for applying it short.  The limits affect what an entry does,
- * so all nodes must use the same numbers. */
+/* A COMMAND_EXPIRE takes no further key once it has reached either of these limits, so that it
+ * is quick to apply.  All nodes must use the same limits.  Otherwise they would delete different
+ * keys for the same log entry. */
 enum { EXPIRE_KEYS_MAX = 512, EXPIRE_BYTES_MAX = 64 * 1024 };
 static inline bool command_expire_is_full(size_t n_keys, size_t key_bytes)
 {
     return n_keys >= EXPIRE_KEYS_MAX || key_bytes >= EXPIRE_BYTES_MAX;
 }
-/* Encodes a COMMAND_EXPIRE that names `n` keys.  The command is valid only if it is not yet full
- * without its last key. */
+/* Encodes a COMMAND_EXPIRE with a list of `n` keys.  The caller must stop adding keys to the
+ * list as soon as command_expire_is_full returns true.  This function does not check that. */
 struct blob *command_encode_expire_keys(const struct slice *keys, size_t n);
-/* Takes the first key off `*named_keys`, which is a copy of that field of a decoded COMMAND_EXPIRE.
- * Returns false if no key is left. */
+/* Iterates over the encoded list of keys in a COMMAND_EXPIRE.  Stores the next key in *key, and
+ * advances *named_keys past it.  Returns false at the end of the list. */
 bool command_next_named_key(struct slice *named_keys, struct slice *key);
 /* Encodes a COMMAND_JUMP, which raises the store's revision to at least `min_revision`.
  * `min_revision` must be from 0 to JUMP_REVISION_MAX. */
@@ -119,36 +117,41 @@ struct command {
      * that the password had when a node accepted the command.  If the password changes before the
      * entry is applied, the number no longer matches, and the command is refused. */
     uint32_t generation;
-    /* True if a node itself, or the holder of its root token, issued the command.  Such a command
-     * needs no permission. */
+    /* True if the command needs no permission check.  That is so if a node issued the command
+     * itself, or if the client presented a token from --root-token-file. */
     bool vouched;
     /* For a COMMAND_PROGRAM (a batch or transaction), `ops` holds its `n` operations.  `ops` is the
      * array that the caller passed to command_decode. */
     uint32_t n;
     struct kv_op *ops;
-    /* True for a program whose client waits until it can succeed (?wait=).  The program then fails
-     * with ERR_NOT_READY, and changes nothing, if what it waits for is still missing: for example,
-     * a condition is false, or a queue is empty.  command_program.h has the exact rule. */
+    /* If true, a false comparison or a pop from an empty queue makes the transaction fail with
+     * ERR_NOT_READY and change nothing, so that the node can retry it later.  The REST API sets
+     * this for requests with the `wait` parameter.  See command_program.h for details. */
     bool must_be_ready;
     struct member_info member; /* The member that a COMMAND_ANNOUNCE describes. */
     uint64_t revision;         /* The oldest revision that a COMMAND_COMPACT keeps readable. */
     uint64_t min_revision;     /* A COMMAND_JUMP raises the revision to at least this number. */
-    /* The two limits that a COMMAND_LIMITS sets, in bytes.  `quota` limits the size of the current
-     * keys and values.  `charge_limit` protects the disks: each write adds its worst-case disk
-     * usage to a running total, and this is the limit for that total. */
-    uint64_t charge_limit, quota;
+    /* Each write adds its worst-case disk usage in bytes (its "charge") to a counter that never
+     * decreases.  A COMMAND_LIMITS lets that counter grow up to `charge_limit`.  As with TCP's
+     * window, the leader keeps raising the limit while the disks have room. */
+    uint64_t charge_limit;
+    /* For a COMMAND_LIMITS, the limit on the size of the current keys and values, in bytes. */
+    uint64_t quota;
     struct import_step import;
-    struct slice named_keys; /* The keys of a COMMAND_EXPIRE, for command_next_named_key. */
+    /* The encoded list of keys in a COMMAND_EXPIRE.  Iterate over it with
+     * command_next_named_key. */
+    struct slice named_keys;
     /* A COMMAND_SET_LEASE fills all of `lease`, a COMMAND_END_LEASE fills `id` and `granted`, and
      * the other commands for one lease fill only `id`. */
     struct lease_info lease;
     bool readonly;  /* If set, a COMMAND_KEEP_LEASE only asks for the remaining time. */
     bool if_unused; /* If set, a COMMAND_END_LEASE fails while the lease has keys. */
     struct idempotency idempotency; /* All zero if the command's header has no idempotency data. */
-    /* The role or token that the command affects.  In a delete command, `subject` is the role's
-     * name or the token's id.  In a set or edit command, it is the command's whole encoded body.
-     * That body is already validated, so role_decode, token_decode or edit_decode cannot fail on
-     * it. */
+    /* The argument of a command on roles or tokens:
+     *   - COMMAND_DELETE_ROLE: the role's name.
+     *   - COMMAND_DELETE_TOKEN: the token's encoded id.
+     *   - A set or edit command: the encoded role, token or edit.  The encoding is already
+     *     validated, so role_decode, token_decode or edit_decode cannot fail. */
     struct slice subject;
 };
 

@@ -1,6 +1,7 @@
-/* command_auth.h - the commands that change roles, tokens and users.  The state stores each role
- * and token in the encoding of the command that set it.  So the decoders here work for those stored
- * rows as well as for commands.
+/* command_auth.h - encodes and decodes the commands that change roles, tokens and users.
+ *
+ * The state machine stores roles and tokens in the same format as these commands.  So
+ * role_decode and token_decode also read the stored rows.
  *
  * Each encoder returns a new blob, which the caller owns, or NULL if its arguments would make an
  * invalid command. */
@@ -19,9 +20,9 @@ struct blob *command_encode_token(const struct auth_token *token);
 struct blob *command_encode_delete_token(struct slice name_or_id);
 struct blob *command_encode_edit(const struct auth_edit *edit);
 
-/* Each of these decodes the body of one command: COMMAND_SET_ROLE, COMMAND_SET_TOKEN or
- * COMMAND_EDIT_AUTH.  They return false if the bytes are invalid.  The slices in `out` point into
- * `bytes`. */
+/* These functions decode the body of a COMMAND_SET_ROLE, a COMMAND_SET_TOKEN and a
+ * COMMAND_EDIT_AUTH, respectively.  They return false if the bytes are invalid.  The slices in
+ * `out` point into `bytes`. */
 bool role_decode(struct slice bytes, struct auth_role *out);
 bool token_decode(struct slice bytes, struct auth_token *out);
 bool edit_decode(struct slice bytes, struct auth_edit *out);

@@ -29,7 +29,6 @@ bool command_uses_keys(struct slice command);
 /* Returns a copy of the command with `idempotency` in its header, or NULL if `idempotency` is
  * invalid.  The copy may be larger than COMMAND_SIZE_MAX. */
 struct blob *command_encode_idempotent(const struct idempotency *idempotency, struct slice command);
-/* Returns true if the command's header has an idempotency key. */
-bool command_is_idempotent(struct slice command);
+bool command_has_idempotency_key(struct slice command);
 
 #endif

@@ -13,29 +13,27 @@
 #include <holdfast/slice.h>
 
 enum import_action {
-    /* Starts a session, which is one run of the importer.  From then on, clients cannot access
-     * keys, and the commands of earlier runs are refused.  To start a new import, `revision` is
-     * etcd's current revision.  To continue an import that an earlier run has begun, `revision` is
-     * 0. */
+    /* Starts or resumes an import.  From then on, clients cannot access keys, and import
+     * commands from any earlier importer process are refused.  To start, set
+     * import_step.revision to etcd's current revision.  To resume, set it to 0. */
     IMPORT_BEGIN = 1,
     /* Deletes up to IMPORT_ITEMS_MAX keys.  The importer repeats this step to empty the store. */
     IMPORT_CLEAR,
-    /* Stores keys from etcd, which may come in any order.  Each key keeps the revision that it has
-     * in etcd, which must not exceed `step->revision`.  The history is compacted up to
-     * `step->revision`, so earlier revisions cannot be read. */
+    /* Stores keys, in any order, that were read from etcd as of import_step.revision.  Each key
+     * keeps its own revision from etcd, which must not be higher.  Older versions are not
+     * copied, so the store counts as compacted up to import_step.revision. */
     IMPORT_LOAD,
-    /* Applies the step's changes in order, as the revisions `revision` + 1, `revision` + 2, and so
-     * on.  By sending this step, the importer confirms that the keys imported so far equal etcd's
-     * keys at `revision`. */
+    /* Replays the changes that etcd made after import_step.revision, in order.  Each change keeps
+     * its revision from etcd.  By sending this step, the importer confirms that the keys imported
+     * so far equal etcd's keys at import_step.revision. */
     IMPORT_APPEND,
-    /* Turns every lease into a placeholder, which lasts only as long as it has keys.  The importer
-     * then sends IMPORT_SET_LEASES, which turns the leases that still exist in etcd back into
-     * ordinary ones. */
+    /* Marks every lease to be deleted as soon as it has no keys.  The importer then sends
+     * IMPORT_SET_LEASES, which removes the mark from the leases that still exist in etcd. */
     IMPORT_RESET_LEASES,
     IMPORT_SET_LEASES,
-    /* Ends the import session and admits clients again.  `revision` must be the store's current
-     * revision.  The store must either be empty, or be an exact copy of etcd's keys at that
-     * revision, as confirmed by an IMPORT_APPEND. */
+    /* Ends the import, and lets clients access keys again.  import_step.revision must be the
+     * store's current revision.  Unless the store is empty, an IMPORT_APPEND must have confirmed
+     * that the copy is exact. */
     IMPORT_FINISH,
 };
 

@@ -12,12 +12,11 @@
  * A program is atomic.  A KV_GUARD sees the state as it was before the program began.  Every other
  * operation sees the effects of the operations before it.
  *
- * A client can ask the node to hold a request until its program is *ready* (?wait=).  Such a
- * program has the flag `must_be_ready`.  Its first operation decides what "ready" means:
+ * With the REST API's query parameter `wait`, a client asks the node to hold a request until the
+ * program is *ready*.  Such a program has the flag `must_be_ready`.
  *
- *   first operation   the program is ready if
- *   KV_GUARD          all its guards hold
- *   any other         each KV_POP, which takes a key from a queue, finds a key
+ *   - A program that begins with a KV_GUARD is ready when every KV_GUARD in the program holds.
+ *   - Any other program is ready when every KV_POP in it finds an item in its queue.
  *
  * If the program runs before it is ready, it fails with ERR_NOT_READY.  It then changes nothing,
  * and stores no result under its idempotency key. */
@@ -43,11 +42,12 @@ enum kv_op_type {
     KV_REVERT = 7,
     /* This is not an operation.  It is the result type of a command that imports keys from etcd. */
     KV_IMPORT = 8,
-    /* Adds an item to the end of a queue, which is a set of keys with a common prefix.  The field
-     * `key` holds that prefix.  The item's key is the prefix, followed by the transaction's
-     * revision and by this operation's index in the transaction.  The queue may already have a key
-     * that sorts later, such as one that was named by hand.  Padding is then inserted after the
-     * prefix, so that the item's key still sorts last. */
+    /* Adds an item to the end of a queue, which is the set of keys with the prefix in `key`.
+     * The item's key consists of the prefix, the transaction's revision, and this operation's
+     * index.
+     *
+     * The new key always sorts last.  If necessary, high characters such as "~" are inserted
+     * after the prefix: "q/zebra" is followed by "q/~<revision>-<index>". */
     KV_APPEND = 9,
     /* Takes an item from a queue: deletes and returns the first key with the prefix in `key`.  If
      * `to` is set, the item stays in the queue, and the operation creates a leased key that marks
@@ -75,8 +75,8 @@ enum kv_scope {
     SCOPE_RANGE = 2,
 };
 
-/* A set, add, delete, touch or get of a single key may have a condition.  If the condition does not
- * hold, the whole transaction fails and changes nothing. */
+/* A precondition for an operation on a single key (KV_SET, KV_ADD, KV_DELETE, KV_TOUCH or
+ * KV_GET).  If the condition does not hold, the whole transaction fails and changes nothing. */
 enum kv_condition {
     CONDITION_NONE = 0,
     /* The key's revision must equal `revision`.  Revision 0 means that the key must not exist. */
@@ -84,13 +84,15 @@ enum kv_condition {
     CONDITION_EXISTS = 2,
 };
 
-/* The property of a key that a KV_GUARD compares.  Numbers are compared as int64_t.  For an absent
- * key, the revisions, the version and the lease are 0, and every comparison of the value fails. */
+/* The property of a key that a KV_GUARD compares.  Numbers are compared as int64_t.  Unless
+ * noted otherwise, a numeric property of an absent key is 0. */
 enum kv_aspect {
     /* Whether the key exists.  The operand `number` must be 0 or 1, and the relation must be
      * RELATION_EQ. */
     ASPECT_EXISTS = 1,
-    ASPECT_VALUE, /* The value is compared bytewise with the operand `value`. */
+    /* The value is compared bytewise with the operand `value`.  For an absent key, the
+     * comparison is false, even with RELATION_NE. */
+    ASPECT_VALUE,
     ASPECT_REVISION,
     ASPECT_CREATE_REVISION,
     ASPECT_VERSION,
@@ -140,9 +142,10 @@ struct kv_op {
     union {
         /* With SCOPE_RANGE, the first key after the range.  Empty means no upper bound. */
         struct slice end;
-        /* If this prefix is not empty, a KV_POP leaves the item in the queue and only marks it as
-         * taken.  The pop picks the first item that is not yet taken, and marks it by creating a
-         * key under this prefix. */
+        /* For a KV_POP, an optional second prefix, such as "taken/".  If it is set, the pop
+         * leaves the item "jobs/1" in the queue, and creates the marker key "taken/jobs/1".
+         * Items that have a marker are skipped.  The marker is attached to `lease`, which must
+         * not be 0. */
         struct slice to;
         /* If not empty, a list (kv_op_is_list) groups keys into folders, like a directory listing.
          * With the prefix "a/" and the delimiter "/", the keys "a/b/1" and "a/b/2" yield the single
@@ -159,10 +162,9 @@ struct kv_op {
     /* The meaning of `number` depends on the type:
      *
      *     KV_ADD    the increment, as an int64_t
-     *     KV_GUARD  the operand of the comparison, except for ASPECT_VALUE
-     *     KV_GET    the most keys to return from a prefix or range, from 1 to PAGE_KEYS_MAX;
-     *               unused if `deferrable` is set
-     *     KV_POP    with `dry_run`, the number of items that the pop must find */
+     *     KV_GUARD  the number to compare with
+     *     KV_GET    the page size for a prefix or range, from 1 to PAGE_KEYS_MAX keys
+     *     KV_POP    for a dry run, how many items to look for in the queue; otherwise 0 */
     uint64_t number;
     enum kv_condition condition;
     /* This field has two uses:
@@ -171,11 +173,10 @@ struct kv_op {
      *     after this revision, for example since the client's dry run.  0 turns this check off. */
     uint64_t revision;
 
-    /* The id of the lease to attach the key to, or 0 for none.  Two operations have special rules:
-     *   - KV_ADD attaches a key that it creates.  It attaches an existing key only if that key has
-     *     no lease and `ttl_ms` is set.
-     *   - KV_POP with `to` set requires a lease.  It creates a key that marks the item as taken,
-     *     and attaches that new key. */
+    /* The id of the lease to attach the written key to, or 0 for none.
+     *
+     * A KV_ADD normally leaves an existing key's lease as it is.  The exception is an add with
+     * `ttl_ms` on a key that has no lease yet. */
     uint64_t lease;
     /* If `ttl_ms` is not 0, the operation creates a lease for this key alone, with the id `lease`
      * and this time to live.  If `ttl_ms` is 0, `lease` must be 0 or the id of an existing lease.
@@ -183,29 +184,33 @@ struct kv_op {
      * A KV_TOUCH of a key that already has a lease of its own creates no new lease.  It restarts
      * the existing one with `ttl_ms` as the time to live. */
     uint64_t ttl_ms;
-    /* With `keep_value`, the key keeps its current value, and the operation must have
-     * CONDITION_EXISTS.  With `keep_lease`, the key keeps its current lease. */
-    bool keep_value, keep_lease;
+    /* If true, a KV_SET keeps the key's current value.  The operation's `condition` must then be
+     * CONDITION_EXISTS. */
+    bool keep_value;
+    bool keep_lease;
 
     /* A KV_ADD whose sum is below `min` or above `max` fails with ERR_OUT_OF_RANGE.  Each bound
      * applies only if its flag is set. */
     bool has_min, has_max;
     int64_t min, max;
 
-    /* If true, a KV_GET may be deferred, so that a large read does not delay applying the log.  The
-     * result of a deferred get has no data.  It only says at which point in the history to read,
-     * and the requester reads the data afterwards.  A get of a prefix or a range, or with `as_of`,
-     * is always deferred.  Any other get is deferred only if its value would make the result too
-     * large.
+    /* If true, a KV_GET may leave out its data, so that a large read does not delay applying the
+     * log.  The result then says at which point in the history the get ran, and the caller reads
+     * the data as of that point.  The data is left out if the get reads:
+     *   - a prefix or a range,
+     *   - a past revision (`as_of`), or
+     *   - a single value that does not fit into the result.
      *
-     * A deferrable get has no size limit, and cannot have a condition. */
+     * A deferrable get cannot have a condition or a page size (`number`). */
     bool deferrable;
     /* For a KV_REVERT, the revision to restore, which must not be 0.  For a `deferrable` KV_GET,
      * the past revision to read at, or 0 to read the current state. */
     uint64_t as_of;
 
-    /* If set, a KV_REVERT only reports what it would change.  A KV_POP with this flag takes
-     * nothing.  It only tests whether the queue has `number` items that are not taken. */
+    /* If set, the operation changes nothing.
+     *   - A KV_REVERT only reports what it would change.
+     *   - A KV_POP only counts the available items in its queue.  If they are fewer than the
+     *     pop's `number`, a transaction that waits for the queue fails with ERR_NOT_READY. */
     bool dry_run;
 
     /* A KV_GUARD compares one property of a key (`aspect`) with an operand, as in "version < 3".
@@ -227,16 +232,17 @@ static inline bool kv_op_writes(const struct kv_op *op)
            ((op->type == KV_REVERT || op->type == KV_POP) && !op->dry_run);
 }
 
-/* A program that waits (?wait=) runs only once its guards hold, or once its pops find keys.
- * Returns which of the two applies to the `n` operations in `ops`: KV_GUARD if they begin with a
- * guard, and otherwise KV_POP. */
+/* A client can ask that its transaction, the `n` operations in `ops`, be delayed until it can
+ * succeed.  Returns the type of the operations that the transaction then waits for:
+ *   KV_GUARD  it waits until its conditions hold
+ *   KV_POP    it waits until the queues that it takes items from have items */
 static inline enum kv_op_type program_awaited_type(const struct kv_op *ops, uint32_t n)
 {
     return n > 0 && ops[0].type == KV_GUARD ? KV_GUARD : KV_POP;
 }
 
-/* Returns true for the operation that the REST API calls "list": a get that returns a page of the
- * keys under a prefix.  Only a list may have a `delimiter` or a `match`. */
+/* Returns true for the operation that the REST API calls "list": a get whose result holds one page
+ * of the keys under a prefix.  Only a list may have a `delimiter` or a `match`. */
 static inline bool kv_op_is_list(const struct kv_op *op)
 {
     return op->type == KV_GET && op->scope == SCOPE_PREFIX && !op->deferrable;
@@ -262,12 +268,15 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n);
  * is invalid or the command is too large. */
 struct blob *command_encode_txn(const struct kv_op *ops, uint32_t n_if, uint32_t n_then,
                                 uint32_t n_else);
-/* Returns a copy of `command`, an encoded transaction, with its flag `must_be_ready` set to the
- * given value.  The top of this file explains the flag.  If `command` begins with a header, the
- * copy has the same header. */
+/* Returns a copy of the encoded transaction `command`, with the flag `must_be_ready` set or
+ * cleared.
+ *
+ * The flag is for a client that wants to wait until its transaction's conditions hold, or until its
+ * queues have items.  Until then, a transaction with the flag changes nothing and fails with
+ * ERR_NOT_READY, so that the node can try it again later. */
 struct blob *command_encode_must_be_ready(struct slice command, bool must_be_ready);
-/* Returns true if the command is a program with the flag `must_be_ready`.  Only the first bytes are
- * examined, so the command may still be invalid. */
+/* Returns true if `command` is a transaction with the flag `must_be_ready`.  Only the first bytes
+ * are examined, so the command may still be invalid. */
 bool command_must_be_ready(struct slice command);
 
 #endif

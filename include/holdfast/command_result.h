@@ -23,11 +23,13 @@
 struct kv_result {
     enum kv_op_type type;
     bool holds; /* True if the comparison of a KV_GUARD held. */
-    /* True if the key (or the lease, role or token) did not exist before this KV_SET or KV_ADD. */
+    /* True if a KV_SET or KV_ADD created its key.  Commands that set a lease, role or token use
+     * this field too, to say that the object is new. */
     bool created;
     bool more; /* True if a KV_GET reached its limit, and the range has further keys. */
-    /* True if a KV_GET with `deferrable` set has returned no items, and leaves the reading to the
-     * requester.  The field `view` says at which point in the history the requester must read. */
+    /* True if a KV_GET left out its data, because a large read would delay applying the next log
+     * entries.  The node that serves the client must read the data itself, at the position
+     * `view`. */
     bool deferred;
     /* Set by a step of an import from etcd.  True if this store's keys are now an exact copy of
      * etcd's keys. */
@@ -52,24 +54,25 @@ struct kv_result {
     /* A KV_REVERT counts the keys that it has put, deleted and skipped.  A KV_DELETE uses only
      * `deleted`. */
     uint64_t put, deleted, skipped;
-    /* The number of bytes that the operation has copied from stored data, as opposed to bytes that
-     * came with the request.  For a KV_REVERT, this is the size of the keys and values that it has
-     * put, plus KEY_OVERHEAD for each key.  For a KV_SET with `keep_value`, and for a KV_TOUCH
-     * that puts its key, it is the size of the value. */
+    /* The number of bytes that the operation has copied from stored data.  They count against
+     * the client's rate limit, although they were not in the request.
+     *   - KV_REVERT: the size of the restored keys and values, plus KEY_OVERHEAD for each key.
+     *   - KV_SET or KV_TOUCH: the size of the key's old value, if that value was written again. */
     uint64_t copied_bytes;
 
-    /* After a step of an import from etcd, the importer can verify the data with these two fields.
-     * `digest` is the sum of the hashes (import_digest) of all keys in the cluster.
-     * `n_keys_and_leases` is the number of keys plus the number of leases. */
-    uint64_t digest, n_keys_and_leases;
+    /* After a COMMAND_IMPORT, a checksum of all imported keys, with their values and metadata
+     * (import_digest).  The import tool compares it with the same checksum of the data in etcd. */
+    uint64_t digest;
+    /* After a COMMAND_IMPORT, the number of keys plus the number of leases in this store. */
+    uint64_t n_keys_and_leases;
     /* After a KV_SET, KV_ADD, KV_TOUCH or KV_GET of one key with its own time to live, this is the
      * time until the key expires, and at least 1.  Otherwise it is 0. */
     uint64_t left_ms;
-    /* A key with its own time to live has a lease to itself.  This is the id of that lease whenever
-     * `left_ms` is set.  This field is not part of the encoded result. */
+    /* If `left_ms` is set, the id of the lease that implements the key's time to live.  No other
+     * key shares that lease.  This field is not part of the encoded result. */
     uint64_t own_lease;
-    /* The point in the history (a revision and a change within it) at which the requester must read
-     * the keys of a deferred KV_GET.  Such a get sets `deferred`, and returns no items itself. */
+    /* The position in the history at which a KV_GET ran.  Set only if the get left out its data
+     * (`deferred`), so that the data can be read at this position later. */
     struct kv_position view;
     /* The bytes that the operation returns.  All results of a command together have at most
      * BATCH_RESULT_MAX bytes.
@@ -77,8 +80,9 @@ struct kv_result {
      *   KV_ADD     the sum, as decimal text
      *   KV_GET     the items that were found; read them with kv_items_next
      *   KV_APPEND  one item, with the new key but without its value
-     *   KV_POP     the item taken from the queue.  If the pop created a key to mark the item as
-     *              claimed (kv_op.to), that key comes first, without its value.
+     *   KV_POP     the item taken from the queue.  A pop can also leave the item there, and create
+     *              a key that marks it as taken.  It then returns two items: the marker key
+     *              without its value, and the queue's item.
      *   KV_REVERT  the first few affected keys for each enum revert_action; read them with
      *              revert_next_key */
     struct slice value;
@@ -103,9 +107,9 @@ struct command_result {
      * minimum number of bytes that the write needs.  The leader can then ask for more space and
      * retry.  This field is not part of the encoded result. */
     uint64_t needed_bytes;
-    /* Each log entry has a cost class, which limits how much its write may read or return.  If
-     * `err` is ERR_OVERLOADED, the write has exceeded that limit, and the leader must propose it
-     * again with the class `cost`.  This field is not part of the encoded result. */
+    /* With ERR_OVERLOADED, the cost class with which the leader must propose the write again.
+     * The write has tried to read or return more data than its present class allows.  This field
+     * is not part of the encoded result. */
     enum write_cost cost;
     uint64_t revision; /* The revision of the store after the command. */
     raft_index index;  /* The index and the term of the command's log entry. */
@@ -117,23 +121,21 @@ struct command_result {
     bool replayed;
     /* After an error, the index of the operation that failed.
      *
-     * ERR_NOT_READY is a special case.  It means that a waiting transaction (?wait=) has a false
-     * guard, or a pop that found no key.  The index then counts only the guards, or only the pops.
-     * For example, if the last operation of "pop, set, pop" finds no key, the index is 1, because
-     * that is the second pop. */
+     * With ERR_NOT_READY, the index counts only operations of the same type as the failed one.  For
+     * example, if the last operation of "pop, set, pop" is not ready, the index is 1, not 2. */
     uint32_t failed_op;
     /* With ERR_CONDITION_FAILED, the current revision of the key whose condition failed, or 0 if
      * the key is absent. */
     uint64_t failed_revision;
-    /* With ERR_OUT_OF_RANGE from a KV_ADD, the time until the operation's key expires, or 0 if the
-     * key has no time to live of its own.  A client that uses the key as a rate limiter learns from
-     * this when to try again. */
+    /* If a KV_ADD failed because the sum was out of bounds (ERR_OUT_OF_RANGE), the time until
+     * its key expires.  0 if the key has no time to live of its own.  A client that uses the key
+     * as a rate-limit counter learns from this when to try again. */
     uint64_t failed_left_ms;
-    /* With ERR_NOT_READY from a guard on the number of keys in a range, `has_failed_count` is set,
-     * and `failed_count` is the number of keys that the guard has counted.  Counting stops above
-     * the guard's operand, so a larger range has more keys than that.  These two fields are not
-     * part of the encoded result. */
+    /* True if ERR_NOT_READY was caused by a condition on the number of keys in a range.  This
+     * field and `failed_count` are not part of the encoded result. */
     bool has_failed_count;
+    /* The number of keys that the failed condition counted in its range.  Counting stops at N + 1,
+     * where N is the number that the condition compares with. */
     uint64_t failed_count;
     /* The number of `results`.  A successful transaction has one result for each operation,
      * including skipped ones.  Any other command has a single result, of this type:

@@ -15,13 +15,14 @@ struct connect {
     bool insecure, only_endpoints;
 };
 
-/* CONNECT_FLAGS expands to the table rows for the connection flags, such as --endpoints.  Use it in
- * a command's table of flags.  `type` is the struct that receives the parsed flags, and `member` is
- * that struct's field of type struct connect.  `set` becomes the `groups` field of each row. */
+/* One row of CONNECT_FLAGS, for a flag whose value is a string. */
 #define CONNECT_TEXT(type, member, set, name, argument, help)                                      \
     {                                                                                              \
         name, argument, help, flag_text, .at = offsetof(type, member), .groups = set               \
     }
+/* The rows for --endpoints and the other connection flags, for use in a table of flags.  The parsed
+ * values go to `member`, a struct connect inside the struct `type`.  `set` is the bit mask of the
+ * subcommands that accept these flags. */
 #define CONNECT_FLAGS(type, member, set)                                                           \
     CONNECT_TEXT(type, member.endpoints, set, "endpoints", "LIST",                                 \
                  "nodes to connect to (default: $HOLDFAST_ENDPOINTS, else "                        \

@@ -85,12 +85,10 @@ struct adoption {
     void *arg;
     /* The size of LMDB's map while the callbacks run.  0 selects the default size. */
     uint64_t state_map_bytes;
-    /* An optional callback that applies later log entries to the restored state, and sets *last to
-     * the last entry applied.  It must not return until its writes are durable.  It runs before
-     * `edit`, so the state still has the old cluster's members.
-     *
-     * The callback may also change the cluster id in the identity that was passed to
-     * data_directory_restore. */
+    /* An optional callback that applies log entries that were saved after the backup, and sets
+     * *last to the last entry applied.  It gets the state as it was backed up, including the old
+     * cluster's members, and runs before `edit`.  It must not return until its writes are
+     * durable. */
     enum err (*replay)(void *arg, struct state_store *state, struct raft_position *last);
 };
 
@@ -103,15 +101,18 @@ struct adoption {
 /* Records what data_directory_announce_restore has created, so that it can be removed again. */
 struct restore_announcement {
     bool has_made_marker;
-    /* How many of the path's last components had to be created as directories. */
+    /* How many directories were created: the data directory itself, and its missing parents. */
     unsigned directories_made;
 };
 /* Creates the directory `path` if necessary, and puts the marker file RESTORING_FILE in it.  A node
  * that finds the marker does not create an empty cluster there.  Returns ERR_FOREIGN if `path`
- * already holds a node's data.  As a side effect, calls data_directory_act_as_owner first.
+ * already holds a node's data.
  *
  * Call this function before verifying the backup.  Verifying can take minutes, and if the restore
- * is interrupted meanwhile, the marker must already exist. */
+ * is interrupted meanwhile, the marker must already exist.
+ *
+ * If the process runs as root, it accesses files as the directory's owner from this call on
+ * (data_directory_act_as_owner). */
 MUST_CHECK enum err
 data_directory_announce_restore(const char *path, struct restore_announcement *out, char *message);
 /* Removes what data_directory_announce_restore has created.  Call this if the backup turns out to
@@ -123,9 +124,10 @@ void data_directory_withdraw_restore(const char *path, const struct restore_anno
  * begins after the backup's index and term.  If the callback `adopt->replay` applies later log
  * entries to the backup, the new log begins after the last of those entries instead.
  *
- * `identity` describes the new node.  The function gives the directory a new random id, and stores
- * it in identity->incarnation.  The restored state belongs to the cluster named in `identity`, and
- * the backup's list of members is dropped.
+ * `identity` describes the new node.  The function sets identity->incarnation to a new random id.
+ *
+ * The restored state loses the backup's list of members, and gets the cluster id identity->cluster.
+ * `adopt->replay` may still set identity->cluster, in order to derive it from the restored data.
  *
  * Returns ERR_FOREIGN if `path` already holds a node.  After any other failure, and after a crash,
  * the marker file RESTORING_FILE remains in the directory. */

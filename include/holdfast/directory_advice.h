@@ -29,25 +29,26 @@ enum { PEER_LIST_MAX = MEMBERS_MAX * (ADDRESS_MAX + 1) };
  * "" if the node has no other members, and the placeholder "ADDRESS" if the files are
  * unreadable. */
 void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
-/* Like server_stored_peers, but also lists a witness (a member without data).  Both the log and the
- * state store a list of members, but the log's list omits witnesses.  server_stored_peers reads the
- * state's list only if the log's list is empty, while this function always merges the two. */
+/* Like server_stored_peers, but also lists witnesses (members without data), which that function
+ * may omit.  Only the state records witnesses, so this function reads the state as well as the
+ * log. */
 void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 /* Returns a shell command that moves the data in `path` to an unused name such as PATH.old, so that
  * a new node can start in `path`.  The caller frees the command. */
 char *server_aside_command(const char *path);
-/* Returns a shell command that renames the data directory `path`, so that a new node can start
- * there.  The command is meant for another machine, where this process cannot check which names are
- * unused.  The caller frees the command. */
+/* Returns a shell command that renames the data directory `path` on another machine.  This process
+ * cannot check which names are unused on that machine, so the new name is PATH.old followed by the
+ * current Unix time.  The caller frees the command. */
 char *server_remote_aside_command(const char *path);
-/* A node refuses to create an empty cluster if it finds another directory nearby that may hold its
- * former data.  That check ignores directories whose names end in this suffix. */
+/* A node refuses to create an empty cluster if it finds its former data nearby, for example in a
+ * sibling of its data directory.  The operator gives up such data by adding this suffix to the
+ * directory's name.  The node then ignores that directory. */
 #define RETIRED_SUFFIX ".retired"
 /* Returns a shell command that moves the data in `path` to a name that ends in RETIRED_SUFFIX.
  * Afterwards a node may create an empty cluster in `path`.  The caller frees the command. */
 char *server_retire_command(const char *path);
-/* Returns the shell command `holdfast TOOL --data-dir DIR --id NAME` for the data directory `path`.
- * The caller frees the command. */
+/* Returns the shell command that runs `tool` on the data directory `path`.  For the path /data/n1,
+ * that is `holdfast TOOL --data-dir /data --id n1`.  The caller frees the command. */
 char *server_tool_command(const char *tool, const char *path);
 
 #endif

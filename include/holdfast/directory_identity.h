@@ -31,9 +31,8 @@ struct identity {
      * never recovered. */
     uint64_t recovered_from;
     raft_index recovered_at; /* The index of the last log entry that `holdfast recover` wrote. */
-    /* Identifies the cluster from which this cluster was restored or recovered.  If this cluster
-     * began empty, the field is all 0.  Read it through identity_lineage, which handles that
-     * case. */
+    /* Where the data comes from, if this cluster was created by a restore or a recovery.
+     * Otherwise the struct is zeroed.  Read it through identity_lineage. */
     struct lineage lineage;
 };
 

@@ -1,11 +1,13 @@
-/* directory_release.h - lets a command borrow the data directory of a running node.
+/* directory_release.h - lets `holdfast recover --running` borrow the data directory of a running
+ * node.
  *
- * `holdfast recover` needs a stopped node.  But in a container, stopping the node also ends the
- * command.  So `holdfast recover --running` *requests* the directory.  A node without a leader then
- * closes its files, waits until the request has ended, and starts again (src/server/release.h).
+ * Recovery needs the directory for itself.  But if the node is a container's main process, stopping
+ * the node also kills the recovery tool.  So the tool asks the node to release the directory.  A
+ * node without a leader then closes its files, waits until the tool exits, and starts again
+ * (src/server/release.h).
  *
- * The request is a lock on one byte of the file LOCK.  So it ends with the command, however the
- * command ends, and can never take effect at a later time. */
+ * The tool asks by locking one byte of the file LOCK.  The kernel drops that lock when the tool
+ * exits or crashes, so no stale request is left behind. */
 #ifndef HOLDFAST_DIRECTORY_RELEASE_H
 #define HOLDFAST_DIRECTORY_RELEASE_H
 
@@ -15,13 +17,17 @@
 
 struct data_directory;
 
-/* Requests the directory `path` until this process exits, and waits up to `wait_ms` until no node
- * uses the directory.  Returns ERR_TIMEOUT, without a message, if the node keeps the directory. */
+/* Asks the node that runs in the data directory `path` to close its files, and waits up to
+ * `wait_ms` for that.  The request is a file lock, which this process holds until it exits.
+ * Returns ERR_TIMEOUT if the node keeps the directory open.  Only the other errors set
+ * `message`. */
 MUST_CHECK enum err directory_request_release(const char *path, unsigned wait_ms, char *message);
 
-/* Returns true if a command requests the directory that this process has open. */
+/* Returns true if another process, such as `holdfast recover --running`, is asking this node to
+ * close its data directory. */
 bool directory_release_is_requested(const struct data_directory *directory);
-/* Returns true if a command still requests the directory `path`, which this process has closed. */
+/* Call this after the node has closed its data directory `path` for another process.  Returns true
+ * while that process still needs the directory. */
 bool directory_release_is_pending(const char *path);
 
 #endif

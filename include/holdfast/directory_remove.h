@@ -5,10 +5,12 @@
 #include <holdfast/err.h>
 
 /* Deletes the data directory `path` with all its files.  Returns OK if it does not exist, and
- * ERR_LOCKED if a process uses it.  The directory is first renamed to PATH.deleting, so a crash
- * never leaves half a node in `path`.  The next call for the same path deletes such remains.
+ * ERR_LOCKED if a process uses it.
  *
- * The blocks of large files are freed in the background, so a running node may call this. */
+ * The directory is first renamed to PATH.deleting, so a crash never leaves a partly deleted
+ * directory at `path`.  The next call for the same path deletes a leftover PATH.deleting.
+ *
+ * Large files do not delay the caller, because their blocks are freed in the background. */
 MUST_CHECK enum err data_directory_remove(const char *path, char *message);
 
 /* Deletes a directory that this program has made with mkdtemp, with all its contents.  Returns 0 or

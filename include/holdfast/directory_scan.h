@@ -42,9 +42,9 @@ struct directory_scan {
  * LMDB.  `message` has the details. */
 MUST_CHECK enum err directory_scan(const char *path, struct directory_scan *out, char *message);
 
-/* Calls `fn` for each row of the `meta` table that is reachable and matches its checksum.  It reads
- * the file without LMDB, so it is safe on a damaged file.  The slices are valid only during the
- * callback. */
+/* Calls `fn` for each intact row of the `meta` table.  It walks the B-tree without LMDB, so it
+ * is safe on a damaged file.  It skips rows with a wrong checksum, and rows that a damaged page
+ * makes unreachable.  The slices are valid only during the callback. */
 void directory_scan_rows(const char *path, enum readonly_env which, readonly_row_fn *fn, void *arg);
 /* Returns ERR_FOREIGN, with advice in `message`, if the log or the state has a format or a cluster
  * version that this program does not support.  It is safe on a damaged file, and ignores damaged

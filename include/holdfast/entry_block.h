@@ -3,9 +3,9 @@
  *
  * A node answers GET /snapshot/entries with one block, and `holdfast backup --follow` appends the
  * same bytes to a file.  Each block says which cluster it comes from and which entry it follows, so
- * a reader detects a missing, repeated or foreign block.  The block does not interpret the entries.
+ * a reader detects a missing, repeated or foreign block.
  *
- * The decoder accepts hostile bytes.  The slices that it returns point into its input. */
+ * The decoder is safe on untrusted input.  The slices that it returns point into that input. */
 #ifndef HOLDFAST_ENTRY_BLOCK_H
 #define HOLDFAST_ENTRY_BLOCK_H
 
@@ -21,15 +21,18 @@
 /* In a block, each record is preceded by its size, which takes this many bytes. */
 enum { ENTRY_SIZE_BYTES = 4 };
 
-/* A place in the log of one cluster, directly after the entry `index`.
- *
- * If a backup is restored twice on the same machines, both clusters have the same `cluster` and
- * `timeline`, but write different entries at the same indexes.  `fingerprint` tells those two logs
- * apart. */
+/* A place in the log of one cluster, directly after the entry `index`. */
 struct log_place {
-    uint64_t cluster, timeline;
+    uint64_t cluster;
+    /* A checksum of the cluster's first log entry, which contains random ids.  It tells apart two
+     * clusters that were created separately but have the same `cluster` id. */
+    uint64_t timeline;
     raft_index index;
-    /* The entry_fingerprint of the entry `index`, or 0 if the node had dropped that entry. */
+    /* The checksum of the entry `index` (entry_fingerprint).  0 means unknown, because the entry
+     * was already compacted out of the log.
+     *
+     * Restoring one backup twice can give two logs with the same `cluster` and `timeline`, but
+     * with different entries.  The checksum tells these logs apart. */
     uint64_t fingerprint;
 };
 

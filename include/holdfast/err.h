@@ -30,7 +30,7 @@ enum err {
     ERR_MEMBER_EXISTS,
     ERR_QUORUM_AT_RISK,
     ERR_CHANGE_UNDER_WAY,
-    /* The errors in this group refuse a request about roles or tokens. */
+    /* A request to manage roles or tokens can fail with the next three errors. */
     ERR_NO_ROLE,
     ERR_NO_TOKEN,
     ERR_TOKEN_EXISTS,
@@ -61,8 +61,8 @@ enum err {
     ERR_WITNESS,
     ERR_TIMEOUT,
     ERR_INTERNAL,
-    /* A request with ?wait= has found that its condition does not hold yet.  The node keeps the
-     * request waiting, so clients never see this error. */
+    /* A blocking write cannot run yet, for example because it pops from an empty queue.  The node
+     * keeps the write waiting, so clients never see this error. */
     ERR_NOT_READY,
     /* The remaining errors come from the storage and from start-up.  Clients never see them. */
     ERR_NOT_FOUND, /* A stored record, a file or a directory does not exist. */

@@ -28,7 +28,7 @@ struct flag {
     const char *fallback;
     /* The allowed range of a count, of a duration in milliseconds, or of a size in bytes. */
     uint64_t min, max;
-    /* The values that a flag with flag_choice accepts.  The array ends with NULL. */
+    /* If `read` is flag_choice, the values that the flag accepts.  The array ends with NULL. */
     const char *const *words;
     /* Several subcommands can share one table.  This mask has a bit for each subcommand, or family
      * of subcommands, that accepts the flag. */

@@ -26,10 +26,10 @@ enum {
     ROW_STREAM_VERSION_NEWEST = 1,
 };
 
-/* The formats that nodes write while the cluster version is CLUSTER_VERSION_FIRST.  The log file
- * stores LOG_FORMAT in its metadata row `format`, and the state file stores STATE_FORMAT there. */
+/* The text in the metadata row `format` of the log file, and in that of the state file. */
 #define LOG_FORMAT "holdfast-log 9"
 #define STATE_FORMAT "holdfast-state 9"
+/* The format version in which nodes write backups and snapshots. */
 enum { ROW_STREAM_VERSION = 1 };
 /* The version of the blocks of log entries in a continuous backup (entry_block.h). */
 enum { ENTRY_BLOCK_VERSION = 1 };

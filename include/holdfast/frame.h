@@ -67,11 +67,10 @@ struct frame {
     union {
         /* A number that the sender chooses and the reply repeats.  FRAME_RAFT does not use it. */
         uint64_t request;
-        /* Used only by FRAME_ACKNOWLEDGED, a follower's receipt for the log entries up to a term
-         * and an index.  This is a hash of that term, that index and the follower's secret key.
-         * The leader may later send the receipt back, so that the follower can detect that it has
-         * lost entries.  The hash proves to the follower that it issued the receipt itself
-         * (lost_writes.c). */
+        /* In a FRAME_ACKNOWLEDGED, the follower's signature: hash(secret key, term, index).  The
+         * leader returns the frame to the follower, for example after a restart, so that the
+         * follower can check its log for lost writes.  The signature proves to the follower that
+         * it really acknowledged this index (lost_writes.c). */
         uint64_t proof;
     };
     union {
@@ -96,12 +95,12 @@ struct frame {
             struct slice trace;
         } forward;
         struct {
-            /* `err` is OK if the forwarded write has a result.  `result` is then an encoded struct
-             * command_result, whose own error code says whether the write succeeded.  Otherwise
-             * `err` says why there is no result, and `result` is empty.  Errors that concern only
-             * the leader's machine, such as a disk failure, are sent as ERR_INTERNAL. */
+            /* Why the leader has no `result` for the write, or OK if it has one.  A problem of the
+             * leader's own machine, such as a disk failure, is sent as ERR_INTERNAL. */
             enum err err;
-            enum outcome outcome;
+            enum outcome outcome; /* Whether the write was applied: yes, no or unknown. */
+            /* The state machine's answer, which may be a refusal, as an encoded struct
+             * command_result.  Empty unless `err` is OK. */
             struct slice result;
         } forward_reply;
         struct {

@@ -4,7 +4,7 @@
  * A call reaches the server's handler as a struct http_request once its first message is complete,
  * and that message is the request's body.  (`grpc_starts_early` in the configuration can let a call
  * start without a message.)  The handler answers with the functions below instead of http_reply.
- * These functions never invoke the handler's callbacks before they return. */
+ * The handler's callbacks never run from inside one of these functions. */
 #ifndef HOLDFAST_GRPC_H
 #define HOLDFAST_GRPC_H
 
@@ -38,12 +38,12 @@ struct h2_stream *grpc_stream_of(const struct http_request *request);
 /* Returns the value of the call's header with this name, or NULL if there is none. */
 const char *grpc_header(const struct h2_stream *stream, const char *name);
 
-/* Sets the callbacks of a streaming call.  `ready` runs when input has arrived or ended, or when a
- * slow client has caught up.  `on_close` runs when the client has disconnected; the handler must
- * still call grpc_finish.  If a call has not set these callbacks, the server reports a disconnect
- * through the `cancel` callback in the server's configuration.
+/* Sets the callbacks of a streaming call:
+ *   events->ready      runs when input has arrived or ended, or a slow client has caught up
+ *   events->on_close   runs when the client disconnects; the handler must still call grpc_finish
  *
- * Returns false if the client has already disconnected and the server has reported that. */
+ * Returns false if the client has already disconnected.  `on_close` then never runs, because the
+ * disconnect was reported to the `cancel` callback of struct http_config. */
 bool grpc_listen(struct h2_stream *stream, const struct http_stream_events *events);
 /* Turns off the write timeout for this stream, so that the client may stop reading for any time. */
 void h2_stream_allow_pause(struct h2_stream *stream);

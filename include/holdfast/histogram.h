@@ -25,7 +25,6 @@ struct histogram {
 };
 
 void histogram_add(struct histogram *histogram, uint64_t value);
-/* Adds all values that were recorded in `from` to `histogram`.  `from` is unchanged. */
 void histogram_merge(struct histogram *histogram, const struct histogram *from);
 
 /* Returns a quantile of the recorded values: `per_mille` is 500 for the median, and 990 for the
@@ -33,8 +32,8 @@ void histogram_merge(struct histogram *histogram, const struct histogram *from);
  * largest recorded value.  Returns 0 if the histogram is empty. */
 uint64_t histogram_quantile(const struct histogram *histogram, unsigned per_mille);
 
-/* Returns how many recorded values are at most `value`.  Only whole buckets are counted, so the
- * result may miss values that are less than a sixteenth below `value`. */
+/* Returns how many recorded values are at most `value`.  The count may be too low, because a bucket
+ * that extends beyond `value` is left out. */
 uint64_t histogram_count_up_to(const struct histogram *histogram, uint64_t value);
 
 #endif

@@ -194,8 +194,8 @@ uint32_t http_request_shared_connection(const struct http_request *request);
 /* Returns the common name in the client's verified certificate.  Returns NULL if the client has no
  * such certificate, or if the connection has ended. */
 const char *http_request_certificate(const struct http_request *request);
-/* Returns true if the client's certificate is valid for `host`.  Plain connections and connections
- * made with the shared cluster key have no certificate to check, so they always pass.  Returns
+/* Returns true if the client's certificate is valid for `host`.  Connections without TLS, and TLS
+ * connections that use the cluster's pre-shared key, have no certificate and always pass.  Returns
  * false if the connection has ended. */
 bool http_request_matches_host(const struct http_request *request, const char *host);
 /* http_request_peer copies the client's IP address, as text, into a buffer of this size.  It works

@@ -39,8 +39,8 @@ struct job_queue {
     /* The events that job_queue_raise has set: QUEUE_WOKEN, QUEUE_CLOSED, both or neither.  This
      * field and `record_bytes` change only under the mutex, but may be read without it. */
     atomic_uint raised;
-    /* The total size of the jobs from job_queue_add_record, which are copied byte strings.  Such a
-     * job counts until it is released, even after the receiver has taken it from the queue. */
+    /* The current size of all jobs from job_queue_add_record that are not released yet, in bytes.
+     * It includes jobs that the receiver has already taken from the queue. */
     atomic_size_t record_bytes;
 };
 

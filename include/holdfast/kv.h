@@ -1,9 +1,9 @@
 /* kv.h - the types for a key with its value, for a change of a key, and for a page.  A page is an
  * encoded list of keys or of changes.
  *
- * Every change has a position, which is the pair (revision, number of the change within that
- * revision).  A *view* is the state just before a position.  For example, if revision 8 sets "a"
- * and then deletes "b":
+ * Suppose that a transaction creates revision 8: it sets "a", and then deletes "b".  These two
+ * changes have the *positions* (8, 0) and (8, 1).  A read at a position sees all changes before
+ * that position.  A position that is used for reading is called a *view*:
  *
  *       view (8, 0)    the state at revision 7
  *       view (8, 1)    that state with the new "a"; only reads inside the transaction see it
@@ -76,7 +76,7 @@ enum { KV_ITEM_OVERHEAD = 40 };
 void kv_page_add(struct kv_page *page, const struct kv_item *item);
 void kv_page_add_change(struct kv_page *page, const struct kv_change *change);
 void kv_page_append(struct kv_page *page, struct slice encoded);
-/* Lets `page` grow to `size` bytes without moving its content again. */
+/* Preallocates the page's buffer, so that it can hold `size` bytes in total. */
 void kv_page_reserve(struct kv_page *page, size_t size);
 /* Frees the page's buffer, and leaves the page empty and ready for reuse. */
 void kv_page_clear(struct kv_page *page);

@@ -7,7 +7,6 @@
 #include <holdfast/member_report.h>
 #include <holdfast/raft.h>
 
-/* What the leader knows about one member. */
 struct info_member {
     raft_id id;
     raft_index match;

@@ -35,16 +35,14 @@ enum {
 
     /* The maximum number of operations in one batch or transaction, including its comparisons. */
     BATCH_OPS_MAX = 10 * 1024,
-    /* A batch with more operations than this is treated as expensive: the leader queues such
-     * writes and paces them, so that they do not hold up other writes. */
+    /* The most operations in a batch of the cost class NOT_EXPENSIVE (enum write_cost).  The leader
+     * queues and paces larger batches, so that they do not hold up other writes. */
     BATCH_OPS_ORDINARY = 1024,
-    /* A batch with more than BATCH_OPS_ORDINARY operations, but at most this many, may share its
-     * commit with other such batches (MODERATELY_EXPENSIVE in log_record.h). */
+    /* The most operations in a batch of the next higher cost class, MODERATELY_EXPENSIVE. */
     BATCH_OPS_MODERATE = 4 * 1024,
-    /* Writes that read more than the ordinary amount, but not enough to count as expensive, are
-     * "moderately expensive" (enum write_cost).  The leader proposes at most this many of them
-     * together.  Such a group may read about PROGRAM_READ_MAX in total, as much as one expensive
-     * write. */
+    /* The most writes of the cost class MODERATELY_EXPENSIVE that the leader proposes together.
+     * This number also divides PROGRAM_READ_MAX (below) among those writes: each gets one share,
+     * in addition to an ordinary write's limit on reading. */
     MODERATE_GROUP_MAX = 32,
     /* The maximum total size of the data that the gets and lists of one batch may return. */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024,
@@ -72,12 +70,13 @@ enum {
     /* The most leases in a cluster.  Keys with their own time to live do not count. */
     LEASES_MAX = 256 * 1024,
     LEASE_TTL_MIN_MS = 1000,
-    /* A put with a time to live creates a lease for its key alone.  This many low bits of that
-     * lease's id are random.  The bits above them hold a sequence number (own_lease_id). */
+    /* A put with a time to live creates a lease for its key.  This many low bits of that lease's id
+     * are random.  The higher bits hold a sequence number (own_lease_id). */
     OWN_LEASE_RANDOM_BITS = 32,
     /* A lock's keys consist of its name plus a lease id, so the name must leave room for the id. */
     LOCK_NAME_MAX = KEY_SIZE_MAX - 32,
-    /* The most clients that may hold one lock together (?limit=). */
+    /* The most clients that may hold one lock together.  A lock request chooses the number with its
+     * query parameter `limit`. */
     LOCK_HOLDERS_MAX = 256,
     IDEMPOTENCY_KEY_MAX = 64,
     /* With the header Idempotency-Done, a write lists the idempotency keys of earlier writes
@@ -86,11 +85,11 @@ enum {
     /* The maximum number of idempotency keys that the cluster stores, each with the result of its
      * write. */
     IDEMPOTENCY_KEYS_MAX = 256 * 1024,
-    /* The total size of the stored idempotency keys and their results.  Results are counted in two
-     * groups, and each group may use this much.  One group has the results with more than
-     * IDEMPOTENCY_SMALL_DATA_MAX bytes of keys and values, and the other has the rest.  The last
-     * result that is stored may take its group above the limit. */
+    /* The limit on the total size of the stored idempotency keys and their results.  Small results
+     * and large results are counted separately, each against this limit.  A total may exceed the
+     * limit by one result. */
     IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024,
+    /* A stored result counts as small if its keys and values have at most this many bytes. */
     IDEMPOTENCY_SMALL_DATA_MAX = 1024,
     IDEMPOTENCY_WINDOW_MAX_MS = 7 * 24 * 3600 * 1000,
 
@@ -109,9 +108,9 @@ enum {
     /* The upper limit for a watch's heartbeat interval, and for the parameter ?wait= of any
      * request. */
     WATCH_WAIT_MAX_MS = 10 * 60 * 1000,
-    /* The most comparisons and operations in a batch or transaction that waits (?wait=).  The limit
-     * is low because the cost is quadratic: the node checks each pop against all operations before
-     * it. */
+    /* The most comparisons and operations in a batch or transaction that blocks until it can
+     * succeed (query parameter `wait`).  The limit is low because working out what such a request
+     * waits for takes quadratic time (wait_condition_of). */
     WAITING_OPS_MAX = 256,
 
     /* ---- roles, tokens and logins */
@@ -149,7 +148,7 @@ enum {
     AUTH_RECHECKS_MAX = 1024,
     /* The most reads that may wait for a revision that the node has not reached yet. */
     REVISION_WAITS_MAX = 1024,
-    /* At most this many password logins may be waiting for the cluster or for password hashing. */
+    /* The most password logins that a node may have in progress at a time. */
     LOGINS_MAX = 256,
     /* The most backups that a node may be sending or have waiting to be sent. */
     BACKUPS_MAX = 64,
@@ -202,9 +201,9 @@ enum {
 
 /* The longest time to live of a lease is about 285 years, as in etcd. */
 #define LEASE_TTL_MAX_MS 9000000000000ULL
-/* A restore to an earlier moment can bring back a key whose lease ended after that moment.  The
- * history does not record that lease's time to live, so the key gets this one.  `holdfast restore
- * --unknown-ttl` chooses another time. */
+/* The default for `holdfast restore --unknown-ttl`.  A restore to an earlier moment can bring back
+ * a key whose lease has ended since.  The history does not record the lease's time to live, so the
+ * restore uses this value. */
 #define LEASE_TTL_UNKNOWN_MS (60 * 1000ULL)
 /* After a restore, the cluster's revision jumps ahead, so that no revision number is used twice.
  * This is the highest revision that it may jump to.  The limit is low enough for clients in Lua and

@@ -28,9 +28,11 @@ enum {
  * EXPENSIVE_RESULTS.  The leader pauses between expensive entries, so that they do not hold up
  * other writes (docs/internals/WORK.md). */
 enum write_cost {
-    EXPENSIVE_READS,   /* The entry may read as much as any transaction is allowed to. */
-    EXPENSIVE_RESULTS, /* The entry reads moderately, but may return many bytes. */
-    /* The entry's limits are low enough that several such entries can share one commit. */
+    EXPENSIVE_READS, /* The entry may read as much as any transaction is allowed to. */
+    /* The entry may return a large result, but has the read limit of MODERATELY_EXPENSIVE. */
+    EXPENSIVE_RESULTS,
+    /* The entry may read and return somewhat more than an ordinary entry.  That is still cheap
+     * enough for the leader to propose several such entries together. */
     MODERATELY_EXPENSIVE,
     NOT_EXPENSIVE,
 };
@@ -46,10 +48,9 @@ struct record {
      * and empty for RAFT_NOOP. */
     struct slice payload;
     enum write_cost cost;
-    /* The time from when the leader added the previous entry to its log until it proposed this
-     * entry.  It is measured by the leader's monotonic clock, and capped at RECORD_ELAPSED_MAX_MS.
-     * Every node adds up these times to get the clock by which leases expire
-     * (statemachine_lease_clock). */
+    /* How long after the previous entry the leader appended this entry to its log.  The time is
+     * measured by the leader's monotonic clock, and capped at RECORD_ELAPSED_MAX_MS.  Every node
+     * adds up these times to get the clock by which leases expire (statemachine_lease_clock). */
     uint64_t elapsed_ms;
 };
 

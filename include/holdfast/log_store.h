@@ -18,7 +18,7 @@
 
 struct log_entry {
     struct slice record; /* The entry's header and payload, as record_encode writes them. */
-    struct blob *owner; /* The buffer that contains `record`.  The job holds one reference to it. */
+    struct blob *owner;  /* A counted reference to the buffer that contains `record`. */
 };
 
 /* One durable write to the log.  All parts of a job are written in one transaction.  For example,
@@ -55,7 +55,8 @@ struct log_job {
     uint64_t submitted_us;
 };
 
-/* Returns a zeroed job, with `n` and `n_meta` set and both arrays allocated. */
+/* Returns a zeroed job with room for `n_entries` log entries and `n_meta` metadata rows.  The job's
+ * counts of entries and rows are already set. */
 struct log_job *log_job_new(uint32_t n_entries, uint32_t n_meta);
 /* Frees the job, and releases its reference to each entry's buffer.  `job` may be NULL. */
 void log_job_free(struct log_job *job);
@@ -81,6 +82,8 @@ struct log_stats {
     /* `map_bytes` is the size of LMDB's map.  `used_bytes` counts only the pages in use, so the
      * file may be larger. */
     uint64_t map_bytes, used_bytes;
+    /* The disk space of the log's file.  `space.allocated_bytes` excludes a small reserve for
+     * LMDB's free list, so in a new, tiny file it can be less than `used_bytes`. */
     struct store_space space;
 };
 
@@ -89,10 +92,7 @@ struct log_store;
 /* Receives a job that is durable, and takes ownership of it. */
 typedef void log_done_fn(void *arg, struct log_job *job);
 /* Receives the log's entries one by one, and returns false to stop.  `record` stays valid until the
- * store's `read` returns.
- *
- * A long read can use much memory.  The store joins a record that is stored in several pieces into
- * a copy, and keeps all such copies until `read` returns. */
+ * store's `read` returns. */
 typedef bool log_read_fn(void *arg, raft_index index, struct slice record);
 /* Receives the result of the log store's `rewrite` operation.  If `err` is ERR_NO_SPACE, `shortage`
  * says which resource ran out. */
@@ -105,7 +105,10 @@ struct log_store_ops {
     void (*drain)(struct log_store *, log_done_fn *done, void *arg);
     /* Calls `fn` for each durable entry from index `first` on, until `fn` returns false.  Returns
      * ERR_NOT_FOUND if the log has no entry `first`, and ERR_CORRUPT if a record does not match its
-     * checksum. */
+     * checksum.
+     *
+     * A long read can use much memory: records that are stored in several pieces must be copied,
+     * and the copies are kept until `read` returns. */
     enum err (*read)(struct log_store *, raft_index first, log_read_fn *fn, void *arg);
     /* Reads the term, the vote and the bounds of the log.  Returns ERR_CORRUPT if the log is
      * damaged. */
@@ -125,15 +128,11 @@ struct log_store_ops {
     /* Allocates disk blocks in the background until `space.allocated_bytes` in the store's
      * statistics reaches `bytes`, and then wakes the event loop.  If the file system refuses,
      * `space.was_refused` is true for a second.  The call is ignored while the data file is being
-     * replaced.
-     *
-     * `allocated_bytes` is the size of the file's blocks minus a small reserve for LMDB's list of
-     * free pages.  A new file has no spare blocks yet, so its `allocated_bytes` can be below its
-     * `used_bytes`. */
+     * replaced. */
     void (*allocate)(struct log_store *, uint64_t bytes);
     void (*stats)(struct log_store *, struct log_stats *out);
-    /* Writes the queued jobs for which there is space, and frees the store.  No callbacks are
-     * called. */
+    /* Writes the queued jobs, and frees the store.  Jobs that do not fit on the disk are dropped.
+     * No callbacks are called. */
     void (*close)(struct log_store *);
 };
 

@@ -8,14 +8,17 @@
 
 enum member_change_type {
     /* Adds a learner.  The leader promotes it to voter once it has caught up, unless `stay_learner`
-     * is set. */
+     * is set.
+     *
+     * An operator may add a learner before its node has ever started.  When a node then asks to
+     * join with the same address, it takes over that learner's member id. */
     MEMBER_ADD = 1,
     MEMBER_REMOVE,
     /* Adds the learner `new_id`.  The configuration change that later promotes this learner also
      * removes the member `id`. */
     MEMBER_REPLACE,
-    MEMBER_PROMOTE, /* Makes a learner a voter. */
-    MEMBER_MOVE,    /* Changes the raft address of a member. */
+    MEMBER_PROMOTE,
+    MEMBER_MOVE, /* Changes the raft address of a member. */
     /* Transfers leadership to the member `id`, or to the best successor if `id` is 0. */
     MEMBER_TRANSFER_LEADER,
     MEMBER_FINALIZE, /* Raises the cluster version to the highest that all members support. */
@@ -29,10 +32,7 @@ struct member_change {
      * for MEMBER_MOVE. */
     char raft_addr[ADDRESS_MAX + 1];
     /* The random id of the joining node's data directory, or 0 if the request does not come from
-     * the joining node itself.
-     *
-     * An operator may have added a learner at `raft_addr` in advance.  If this field is set and
-     * that learner has never started, the joining node takes over the learner's member id. */
+     * the joining node itself. */
     raft_incarnation incarnation;
     bool stay_learner;
     bool witness; /* True if the new member is a witness, a voter that stores no data. */

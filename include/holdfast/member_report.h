@@ -19,8 +19,8 @@ struct space_report {
     uint64_t free_bytes;
     /* The size of the largest entry that the member's log could take, or 0 if it can take none. */
     uint64_t entry_bytes;
-    /* The leader uses this field to ask the other members to allocate disk space.  It is the number
-     * of bytes that a waiting write may need, or 0 if no write is waiting for space. */
+    /* The bytes that a write waiting for disk space may need, or 0 if no write is waiting.  When a
+     * follower finds this value in the leader's report, it allocates that much space. */
     uint64_t wanted_bytes;
 };
 
@@ -82,9 +82,9 @@ struct member_report {
     uint32_t pause_ms;
     struct measurements measured;
     uint8_t priority; /* The value of the sender's flag --leader-priority. */
-    /* If an operator has explicitly made the receiver of this report the leader, this is the term
-     * of that leadership, and otherwise 0.  During that term, the receiver does not hand the
-     * leadership to a member with a higher priority. */
+    /* Set by a leader that hands over to the receiver at an operator's request, and otherwise 0.
+     * The value is the term in which the receiver will lead.  During that term, the receiver does
+     * not pass the leadership on to a member with a higher priority. */
     raft_term chosen_leader_term;
     /* True if the sender has a leader, and has had one for longer than an election takes. */
     bool has_lasting_leader;
@@ -93,8 +93,8 @@ struct member_report {
     bool witness;
     /* The index and term of the last log entry that the witness has acknowledged. */
     struct raft_position mark;
-    /* The checksum of the witness's list of members.  If the leader has a different list, it sends
-     * its own list in the reply. */
+    /* The checksum of the witness's roster, its list of the cluster's members.  If the leader's
+     * roster differs, the leader sends it to the witness in a FRAME_REPORT_REPLY. */
     uint64_t roster_checksum;
     /* The wall-clock time up to which a continuous backup has all writes, as far as the sender
      * knows, or 0 if the sender knows of no such backup. */

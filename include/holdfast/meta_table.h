@@ -20,17 +20,15 @@ struct meta_put {
  * checksum of the replicated settings, such as the quota (meta_digest_of).  This row of the state's
  * `meta` table holds the checksum of the settings.  A missing row counts as 0. */
 #define META_DIGEST "meta_digest"
-/* A flush can store a large log entry that is only partly applied.  The tables then contain some of
- * the entry's changes, while the normal key count and digest in `meta` are still those from before
- * the entry.  These two rows hold the key count and the digest of what the tables really contain.
- * They exist only while an entry is partly stored. */
+/* The state may be flushed to disk in the middle of applying a large log entry.  These two rows of
+ * `meta` then hold the key count and the digest of the tables as flushed, including the changes
+ * that the entry has made so far.  At all other times the rows do not exist. */
 #define META_UNFINISHED_KEYS "unfinished_keys"
 #define META_UNFINISHED_DIGEST "unfinished_digest"
 
-/* If a node meets a newer cluster that was restored or recovered from the data of the node's own
- * cluster, the node stops serving (it is *fenced*).  This row of the log's `meta` table then holds
- * the raft address of a member of the newer cluster.  The row is empty once the node is no longer
- * fenced. */
+/* `holdfast restore` or `recover` can replace a cluster by a new one.  An old node that detects the
+ * new cluster stops serving.  This row of the log's `meta` table then holds the raft address of a
+ * member of the new cluster.  The row is emptied if the node resumes serving. */
 #define SUPERSEDED_ROW "superseded"
 /* This row of the log's `meta` table holds the data directory's secret key, as DIRECTORY_KEY_SIZE
  * bytes in hexadecimal.  A follower uses the key to sign its acknowledgements of log entries

@@ -30,10 +30,10 @@ void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1]);
 /* Sets user->salt to a new random value, and user->digest to the digest for `password`.  An empty
  * password gives a digest that no login can match. */
 enum err password_set(struct auth_token *user, struct slice password);
-/* password_check verifies a user's password, and writes a new login token to `text`, which the
- * client then sends instead of the password.  It returns ERR_UNAUTHENTICATED if the password is
- * wrong, or the user has none. */
 enum { LOGIN_TOKEN_SIZE = 159 };
+/* Verifies the user's password, and writes a new login token to `text`.  The client then sends that
+ * token instead of the password.  Returns ERR_UNAUTHENTICATED if the password is wrong, or if the
+ * user has no password. */
 enum err password_check(const struct auth_token *user, struct slice password, uint64_t wall_ms,
                         char text[LOGIN_TOKEN_SIZE + 1]);
 

@@ -50,8 +50,8 @@ struct node_config {
     bool bootstraps;
     uint32_t election_min_ms, election_max_ms, heartbeat_ms;
     uint32_t batch_entries; /* The most entries in one append message. */
-    /* The leader sends new entries at once only to as many followers as a commit needs.  It may
-     * delay the entries for the other followers by this long. */
+    /* The longest time for which the leader may hold back new entries from a follower.  The
+     * followers that it needs for a majority get the entries without delay. */
     uint32_t linger_ms;
     /* The node counts as degraded once its disk, network or clock has performed badly for this
      * long.  "Badly" means much worse than on a majority of the voters.  0 turns the check off. */
@@ -122,10 +122,12 @@ struct node_host {
     /* Called on the leader when it has completed a forwarded write that carries a trace context.
      * The program that embeds the node can then record a tracing span.  May be NULL. */
     void (*traced)(void *arg, const struct op *op, uint64_t took_us);
-    /* Called when this node stops serving because `holdfast recover` or `restore` has made a newer
-     * cluster that replaces this node's cluster.  `raft_addr` is the address of a node of the newer
-     * cluster.  The process keeps running, and the node may resume serving later.  The condition is
-     * stored on disk, so after a restart node_new calls this function again. */
+    /* Called when this node stops serving (it is "fenced"), because it has found a new cluster that
+     * `holdfast recover` or `restore` has created to replace this node's cluster.  `raft_addr` is
+     * the address of a node of the new cluster.
+     *
+     * The process keeps running, and split_guard.h says when it resumes serving.  If a fenced node
+     * is restarted, node_new calls this function again. */
     void (*fenced)(void *arg, const char *raft_addr);
     void *arg;
 };
@@ -163,8 +165,8 @@ void node_damaged(struct node *node, enum err err);
  * fields of `config`. */
 void node_reconfigure(struct node *node, const struct node_config *config);
 
-/* Does one iteration's work: runs the timers, applies entries, and proposes the collected
- * writes. */
+/* Does the node's work for one iteration of the event loop: runs the timers, applies committed
+ * entries, and proposes the writes that node_submit has queued. */
 void node_run(struct node *node);
 /* Returns the time, on the clock of host->now_ms, at which node_run must next be called if no event
  * arrives earlier. */
@@ -183,9 +185,9 @@ bool node_stopped(const struct node *node);
 /* Returns true if the applied state requires clients to authenticate.  May be called from any
  * thread.
  *
- * The state can require authentication even if this node runs without --auth.  A request that
- * arrives as CREDENTIAL_UNCHECKED then loses its full access, and counts as having no
- * credential. */
+ * A node that runs without --auth normally gives every request full access
+ * (CREDENTIAL_UNCHECKED).  While this function returns true, the node treats such a request as
+ * anonymous instead. */
 bool node_auth_enabled(const struct node *node);
 /* Returns true if the node's data comes from `holdfast restore` or `recover`, and the new cluster
  * has not begun to serve yet. */
@@ -236,14 +238,14 @@ struct node_status {
     uint64_t scrubbed_ms;
     bool defragmenting;
     uint64_t last_backup_ms; /* The wall-clock time of the last verified backup, or 0. */
-    /* How far the continuous backup lags behind, or 0 if no backup follows the cluster. */
+    /* How far the continuous backup lags behind, or 0 if no such backup is running. */
     uint64_t backup_lag_ms;
     uint64_t file_bytes;   /* The combined size of the log's and the state's files. */
     uint64_t unused_bytes; /* The part of `file_bytes` that consists of free pages. */
     bool importing;        /* True while an import from etcd is in progress. */
-    /* True if this node knows of a second cluster that runs at the addresses of this cluster's
-     * members, or was restored or recovered from the same data.  struct node_cluster has the
-     * details. */
+    /* True if this node has detected a split into an old and a new cluster.  The new cluster comes
+     * from a restore or a recovery, or from members that lost their disks and started empty.
+     * struct node_cluster has the details. */
     bool split;
     bool has_identities; /* True if the state contains any role or token. */
     bool auth_enabled;
@@ -260,10 +262,11 @@ struct node_status {
      * normal. */
     uint64_t election_due_ms;
     uint64_t log_write_us; /* The average duration of a log write, or 0 if none was recent. */
-    /* Bit N stands for value N of enum degradation: the disk, the network or the clock.  The bit is
-     * set if that part is much worse on this node than on a majority of the voters. */
+    /* A bit mask of this node's problems, such as 1 << DEGRADED_DISK.  Compared with a majority of
+     * the voters, its disk or its network may be much slower, or its clock may be far off. */
     uint8_t degraded;
-    /* The round-trip time within which this node reaches a majority, or 0 if that is unknown. */
+    /* How long this node needs to get answers from a majority of the voters: the round-trip time to
+     * the slowest voter of the nearest majority.  0 if unknown. */
     uint64_t majority_round_trip_us;
     int64_t clock_ahead_ms; /* How far this node's wall clock is ahead of a majority's clocks. */
     bool disk_stalled, stopping, no_space;
@@ -280,7 +283,9 @@ struct node_status {
     uint64_t history_bytes; /* The size of the history that has not been compacted yet. */
     /* Disk space that is allocated to the state's file but is free for reuse. */
     uint64_t reusable_bytes;
-    uint64_t free_bytes;     /* The space for new data, in the state's file and on its disk. */
+    /* The space left for new data: the free space inside the state's file, plus the space by which
+     * the file can still grow. */
+    uint64_t free_bytes;
     bool snapshot_too_large; /* True if the node needs a snapshot, and has no space for it. */
     uint64_t largest_snapshot_bytes; /* The largest snapshot that would fit on this node's disk. */
     bool at_quota;
@@ -298,19 +303,16 @@ struct node_status {
     /* True if this node is a witness, which votes but stores no data.  A witness has no log, so the
      * field `last` is the newest entry that a leader has reported to it. */
     bool witness;
-    /* While a voter with data is missing, the leader counts the acknowledgements of the witness (a
-     * voter without data) instead, so new entries are stored on fewer disks than usual.  This is
-     * how long that has lasted, or 0 if it is not the case now. */
+    /* For how long the witness has been standing in for a missing voter, or 0 if it is not standing
+     * in.  The witness stores no data, so new entries have fewer copies than usual. */
     uint64_t fewer_copies_ms;
     /* True if the leader no longer waits for this node's acknowledgements, and commits entries with
      * those of the witness (a voter without data) instead.  This node then reports itself as not
      * ready. */
     bool bypassed;
-    /* Set if this node cannot be elected without an entry that it lacks, and otherwise 0.  For
-     * example, A and the witness (a voter without a log) commit entry 90 while this node is down,
-     * and then A fails.  The witness now refuses to vote for any node that lacks entry 90, so this
-     * field is 90.  It is set only while there is no leader, and another voter with data is down or
-     * cannot lead. */
+    /* The witness remembers one log position, its "mark", and refuses to vote for a node whose log
+     * is behind the mark.  If that keeps this node from being elected while the cluster has no
+     * leader, this field is the mark's index.  Otherwise it is 0. */
     raft_index refused_by_mark;
     /* If this node cannot be elected because it lacks the log entry `refused_by_mark`, these are
      * the names of the unavailable voters that may have that entry, separated by commas. */
@@ -338,8 +340,9 @@ struct node_stats {
     uint64_t msgs_in[RAFT_MSG_TYPES], msgs_out[RAFT_MSG_TYPES];
     uint64_t proposals, proposal_batches, reads, read_rounds, forwarded_out, forwarded_in;
     uint64_t applied_entries, flushes, digests_agreed;
-    uint64_t watch_reads; /* Reads of the history for watches.  A shared read counts once. */
-    uint64_t compactions; /* The number of log writes that have dropped old entries. */
+    /* How often the history was read for watches.  One read may serve several watches. */
+    uint64_t watch_reads;
+    uint64_t compactions; /* How often old entries were deleted from the Raft log. */
     uint64_t snapshot_copies, snapshots_sent, snapshot_chunks_out, snapshot_bytes_out;
     uint64_t snapshots_installed, snapshots_resumed, snapshots_damaged;
     uint64_t snapshot_chunks_in, snapshot_chunks_repeated, snapshot_bytes_in;
@@ -362,11 +365,12 @@ struct node_stats {
     uint64_t history_revisions, history_bytes;
     uint64_t proposals_waiting, proposals_waiting_bytes, reads_waiting, pending_bytes;
     uint64_t idempotency_keys;
-    /* These count the writes that wait for a condition (?wait=), such as a pop from an empty queue:
-     *   waiters              the writes that are waiting now
-     *   wait_attempts_lost   how often a write was tried, but its condition no longer held
-     *   waits_timed_out      the waits that have timed out */
-    uint64_t waiters, wait_attempts_lost, waits_timed_out;
+    /* The number of writes that are now waiting for a condition, such as a non-empty queue. */
+    uint64_t waiters;
+    /* How often a waiting write was woken, but had to wait again because another write was
+     * faster. */
+    uint64_t wait_attempts_lost;
+    uint64_t waits_timed_out;
     uint64_t page_wait_us; /* The total time that the event loop has waited for reads from disk. */
     /* How long this node's event loop may block on disk reads, as currently announced to its peers.
      * The peers add this time to their timeouts. */
@@ -398,8 +402,9 @@ struct node_member {
     uint32_t round_trip_us; /* The round-trip time between this node and the member. */
     int64_t clock_ahead_ms; /* How far the member's wall clock is ahead of this node's. */
     struct measurements measured;
-    /* How many status reports this node has sent to the member while the member was not answering
-     * them. */
+    /* How often this node has probed the member for its round-trip time while the previous probe
+     * was still unanswered and the last measurement had expired.  A later reply does not reset
+     * the count. */
     uint64_t probes_unanswered;
     bool receiving;           /* True while a large message from the member is arriving. */
     bool blocked;             /* True if small messages reach the member, but large ones do not. */
@@ -441,13 +446,13 @@ struct survivor {
     char name[NODE_NAME_MAX + 1], raft_addr[ADDRESS_MAX + 1];
     /* The path of the node's data directory, or "" if it has none or the path does not fit. */
     char data_dir[SURVIVOR_PATH_MAX + 1];
-    struct raft_position last; /* The last entry of the node's log. */
+    struct raft_position last; /* The last entry in the survivor's log. */
     bool witness, has_leader;
-    /* The raft address at which this node last saw the new cluster (the rival) that has taken over
-     * the addresses of its old cluster. */
+    /* The raft address at which the survivor expected a voter of its own cluster, but found a
+     * node of the new cluster. */
     char rival_addr[ADDRESS_MAX + 1];
-    /* True if the rival cluster has a leader.  False means that the rival comes from a restore or a
-     * recovery, and is still waiting for its members. */
+    /* True if the new cluster has a leader.  It can lack one only if it was restored or
+     * recovered, and is still waiting for its members to join. */
     bool rival_has_leader;
 };
 
@@ -462,17 +467,17 @@ struct occupant {
      * `holdfast restore`. */
     bool has_lineage;
 };
-/* Checks whether a different cluster has taken over the address of one of this cluster's voters, as
- * happens when the other members lose their disks and form a new, empty cluster.  `occupant`
- * describes the process that has answered at that address.
+/* Returns true if `node` is displaced: a node of another cluster, `occupant`, runs at the
+ * address of one of the voters that `node` knows.  That happens when the peers of `node` lose
+ * their disks and form a new, empty cluster.
  *
- * If so, returns true and describes the local `node`, which still has the old data, in `out`.
- * out->data_dir is left empty. */
+ * `node` is then a survivor of the old cluster, and is described in *out.  out->data_dir stays
+ * empty. */
 bool node_is_displaced(const struct node *node, const struct occupant *occupant,
                        struct survivor *out);
-/* Records a report that the node `survivor` still holds the data of an earlier cluster.  `survivor`
- * may describe this node or another one.  This node's status shows the report for at most ten
- * seconds, unless the call is repeated. */
+/* Makes this node's status warn that the node `survivor` still has the data of an earlier cluster.
+ * `survivor` may describe this node itself.  The warning expires within ten seconds, unless the
+ * call is repeated. */
 void node_note_survivor(struct node *node, const struct survivor *survivor);
 
 /* What this node knows about the cluster.  To get it, point op->cluster of any request at this
@@ -494,19 +499,18 @@ struct node_cluster {
 };
 /* Returns the raft address of another node, member or not, or NULL if that node is unknown. */
 const char *node_address(const struct node *node, raft_id id);
-/* Tells this node that a search has found the member `id` at the new address `raft_addr`.  The
- * address is only a hint, and may be wrong.  That is safe, because the transport checks the
- * member's identity when it connects there. */
+/* Tells this node that the member `id` seems to have moved to `raft_addr`.  A wrong address does no
+ * harm, because the transport checks the member's identity when it connects. */
 void node_member_moved(struct node *node, raft_id id, const char *raft_addr);
-/* Call this when another node reports that `id` is a member, with the address `raft_addr`.  If this
- * node does not know the member, it opens a connection to that address.  The member may have joined
- * while this node was down, and may now be a leader that cannot connect to this node. */
+/* Connects to the member `id` at `raft_addr`, unless this node already knows that member.  Call
+ * this for each member that another node lists.  A member that joined while this node was down may
+ * be the leader by now, so this node needs a connection to it. */
 void node_greet_if_unknown(struct node *node, raft_id id, const char *raft_addr);
 
 const struct identity *node_identity(const struct node *node);
 
-/* Pass this to verifier_init (verify.h) to make the verifier also check that a node could load the
- * state. */
+/* Callbacks for verifier_init (verify.h), which verifies a snapshot or a state file.  They check
+ * that each row decodes, and that a state machine can be loaded from the file. */
 extern const struct state_checks node_state_checks;
 
 #endif

@@ -63,8 +63,8 @@ enum op_type {
     /* Reads a page of keys, or counts the keys.  Its parameters and result are in `op->list`. */
     OP_LIST,
     OP_HISTORY, /* Reads a page of past changes, newest first.  Uses `op->history`. */
-    /* Looks up the point in the history that `read.at` names, such as "15m" ago.  Returns its
-     * revision in `read.seen_revision`, and its time in `read.seen_time_ms`.  Also fills in
+    /* Translates `read.at` (a revision, a time or an age) into a revision.  Returns the revision in
+     * `read.seen_revision`, its time in `read.seen_time_ms`, and the oldest readable revision in
      * `op->resolve`. */
     OP_RESOLVE,
     OP_ENTRIES,    /* Reads committed log entries for a continuous backup.  Uses `op->entries`. */
@@ -115,13 +115,12 @@ struct write_op {
     /* True if the write releases something, such as a lock, that a failed request had acquired.  A
      * node accepts cleanup writes even while it is shutting down. */
     bool is_cleanup;
-    /* If not 0, the write waits until its guards hold or its pops find keys (command_program.h).
-     * The wait ends at this time on the monotonic clock at the latest.  The command then runs
-     * anyway: a transaction may take its "else" branch, and a pop may find nothing.  The op's
-     * `deadline_ms` limits only the time until the wait begins.
+    /* If not 0, the write waits for a condition, such as a non-empty queue, at most until this time
+     * on the monotonic clock.  `deadline_ms` does not apply while the write is waiting.
      *
-     * The command must have the flag `must_be_ready`.  It may have at most WAITING_OPS_MAX
-     * operations, plus one KV_SKIP. */
+     * The command may have at most WAITING_OPS_MAX operations, and must have the flag
+     * `must_be_ready` (command_program.h).  When the time is up, the node clears that flag and runs
+     * the command without waiting. */
     uint64_t wait_until_ms;
     uint32_t attempt_ms; /* For a write that waits, the timeout of each attempt to apply it. */
 
@@ -152,8 +151,9 @@ struct write_op {
         raft_id leader;
         uint64_t request;
     } forwarded;
-    /* While a keepalive waits for a quorum to confirm the leader, this is the term in which the
-     * wait began. Otherwise 0. */
+    /* Before the leader answers a lease renewal, it asks a majority whether it still leads.  This
+     * field is the term in which it asked, or 0 if it is not asking.  If the term has changed
+     * meanwhile, the leader must ask again. */
     raft_term confirming_term;
     /* On the leader, the bytes of disk space that the write is expected to need. */
     uint64_t charge;
@@ -163,31 +163,32 @@ struct write_op {
      * must be stored under its idempotency key would not. */
     enum err space_err;
     bool is_revert;
-    /* How much reading, or how large a result, the write is allowed when it is applied.  A write is
-     * first proposed as NOT_EXPENSIVE.  If it exceeds the limits of that class, it changes nothing,
-     * and is proposed again in a class with higher limits. */
+    /* A write can be a transaction that also reads keys and returns them.  Its cost class limits
+     * how much.  Every write starts as NOT_EXPENSIVE.  If it exceeds the limits of its class, it
+     * changes nothing, and is proposed again in a higher class. */
     enum write_cost cost;
-    /* While an expensive write is queued, its size counts against this budget.  NULL if the write
-     * does not count against a budget. */
+    /* The budget that limits how many bytes of writes each client may queue in this cost class.
+     * NULL unless the write's size is currently counted in that budget. */
     struct budget *budget;
-    /* The progress of a read-only transaction, which may take several iterations of the event
-     * loop. */
+    /* A transaction that only reads is also an OP_WRITE, but bypasses the log.  It may take several
+     * iterations of the event loop, and keeps its progress here.  NULL for other writes. */
     struct program_run *run;
     /* True if the write was forwarded again after a change of leader. The old leader may have
      * applied the first copy. */
     bool resent;
     struct command_result stored;
-    /* Most writes have a single result and return no value.  That result is stored here, which
-     * saves an allocation. */
+    /* Inline storage for `stored.results`.  It saves an allocation in the common case of one
+     * operation that returns no data. */
     struct kv_result stored_one;
 };
 
 /* A request to renew a lease.  A follower forwards the request to the leader as a write, and keeps
  * that write in the field `write` of the enclosing struct op. */
 struct keepalive_op {
-    /* The submitter sets the following fields. */
+    /* The id of the lease.  Set by the submitter. */
     uint64_t lease;
-    /* If true, the node reports the lease's remaining time, but does not renew it. */
+    /* If true, the node reports the lease's remaining time, but does not renew it.  Set by the
+     * submitter. */
     bool query_only;
 
     /* The node returns the lease's full time to live, and how much of that time is left. */
@@ -205,9 +206,9 @@ enum consistency {
     /* Reads this node's state without asking the leader.  After a restart, the result may even be
      * older than results that this node returned before the restart. */
     CONSISTENCY_STALE,
-    /* Like CONSISTENCY_STALE, but reads from this node never go back in time.  A restart can set
-     * the node's state back.  So after a restart, the read is done as a linearizable read until the
-     * node has caught up. */
+    /* Like CONSISTENCY_STALE, but the result is never older than an earlier result from this node.
+     * A restart can set the node's state back.  So after a restart, the read is done as a
+     * linearizable read until the node has caught up. */
     CONSISTENCY_SERIALIZABLE,
     /* The read is linearizable while a leader is known. Without a leader, it is treated as
      * CONSISTENCY_SERIALIZABLE instead of failing. */
@@ -224,10 +225,11 @@ enum read_stage {
     /* The request comes from a follower, which has asked this node, the leader, for a read index.
      * It reads no data, and completes as soon as the index is confirmed. */
     READ_INDEX_ONLY,
-    /* Before its permissions are checked, the request waits until this node has applied every entry
-     * that was committed when the request arrived.  The check then sees the latest roles and
-     * tokens.  Requests of any type can be in this stage.  A lease keepalive also uses the stage,
-     * to wait until a quorum has confirmed the leader. */
+    /* After the wait, the node checks the request's permissions, and so sees the latest roles
+     * and tokens.  Writes can have this stage too.
+     *
+     * The wait is that of a linearizable read, so it also proves that the leader still leads.  A
+     * lease keepalive uses the stage for that proof. */
     READ_ADMISSION,
     /* The permission check has failed against this node's state, which may be out of date.  The
      * request waits until this node has caught up, and is then checked again. */
@@ -241,8 +243,9 @@ struct read_point {
     /* The submitter sets the following fields. */
     enum consistency consistency;
     uint64_t min_revision; /* If not 0, the read waits until the store has this revision. */
-    /* If not 0, the read waits until this node has deleted from its file the old key versions that
-     * a compaction up to this revision has discarded.  The node starts that deletion at once. */
+    /* A compaction only marks old key versions as obsolete.  Each node later *sweeps* them out of
+     * its file.  If this field is not 0, the node starts sweeping at once, and the read waits until
+     * the sweep has reached this revision. */
     uint64_t min_swept_revision;
     /* A read that accepts stale data fails with ERR_TOO_STALE if the node's state may be more than
      * this many milliseconds out of date.  UINT64_MAX accepts any age. */
@@ -250,9 +253,9 @@ struct read_point {
     /* OP_GET and OP_LIST wait until this revision exists, and read the keys as of that revision.  0
      * selects the latest revision. */
     uint64_t revision;
-    /* If `revision` is 0, OP_GET and OP_LIST read the keys as of this point in the past.
-     * OP_RESOLVE converts this point to a revision.  An age such as "15m" counts back from this
-     * node's clock. */
+    /* A point in the past, such as a date or an age ("15m" ago by this node's clock).
+     * OP_RESOLVE converts `at` to a revision.  OP_GET and OP_LIST read the keys as of `at`,
+     * unless `revision` is set. */
     struct when at;
     /* If not 0, OP_GET and OP_LIST read the state in the middle of a transaction.  They see
      * everything up to `revision`, plus the first `sub` changes of the next revision. */
@@ -315,15 +318,17 @@ struct list_op {
      * in `page`.  Private to the node. */
     uint32_t n_leases;
     size_t leases_at;
-    struct blob *after; /* Owns the bytes of query.after for op_next_page. Private to the node. */
+    /* op_next_page stores the key at which to continue here, and points query.after at it.
+     * Private to the node. */
+    struct blob *after;
 };
 
 /* A request for one page of the history of changes.  For the first page, set the op's
  * `read.revision` to 0.  For each later page, set it to the revision that the first page
  * reported. */
 struct history_op {
-    struct history_query query; /* The submitter sets the query. */
-    struct history_result page; /* The node returns the changes here. */
+    struct history_query query;
+    struct history_result page;
 };
 
 struct resolve_op {
@@ -337,8 +342,9 @@ struct auth_list_op {
     /* If true, the result lists only the token that the caller used, if any, and that token's
      * roles. */
     bool own;
-    /* Normally empty.  With `own`, the name of a token to list instead of the caller's token.  A
-     * password login uses this field to look up the user, because users are stored as tokens. */
+    /* A user name, or empty.  If `own` is true, a name here replaces the caller: the result
+     * describes the named user and that user's roles.  A login uses this to look up the user
+     * whose password it must check. */
     struct slice user;
 
     struct auth_list *list; /* The node returns the roles and tokens here. */
@@ -391,24 +397,20 @@ struct lease_list_op {
  *
  * A watch is a series of OP_WATCH requests with the same cursor.  Each request returns about
  * WATCH_BYTES of the next changes, and advances the position.  So no change is lost or repeated,
- * and a slow client holds no memory in the node.
- *
- * A request returns whole revisions, unless one revision exceeds WATCH_REVISION_BYTES.  Between two
- * requests, the submitter may move `next` back to a change that it has already received.
- *
- * Suppose that the history is compacted at revision 100.  A new watch fails with ERR_COMPACTED if
- * `next` is below 100.  It may start at 100, but the changes of that revision do not include the
- * keys' previous values.  A watch that was already running may keep reading below 100, until this
- * node has deleted those changes from its file. */
+ * and a slow client holds no memory in the node. */
 struct watch_cursor {
     /* The watch covers keys with lower <= key < upper. An empty `upper` means no upper bound. */
     struct slice lower, upper;
     /* If not empty, only keys that match this pattern (pattern.h) are reported. */
     struct slice match;
-    /* The first change that the node has not examined yet, given as a revision and a number within
-     * that revision. */
+    /* The position in the history at which the next request starts reading.  Between two
+     * requests, the caller may rewind `next` in order to receive changes again.
+     *
+     * A new watch fails with ERR_COMPACTED if `next` is below the oldest readable revision.  A
+     * watch that is already running fails only once the compacted changes are really deleted
+     * from disk. */
     struct kv_position next;
-    bool previous;  /* If true, each change comes with the version that it replaced. */
+    bool previous;  /* If true, each change includes the key's previous value and metadata. */
     bool keys_only; /* If true, the changes come without values. */
     /* If true, the request completes even if nothing has changed, instead of waiting for a
      * change. */
@@ -435,14 +437,17 @@ struct watch_op {
      * already do. */
     bool is_internal;
 
-    /* The node returns the changes to the watched keys here, oldest first. Read them with
-     * kv_page_next_change.  The bytes belong to `page`, so do not change or free them. */
+    /* The node returns the changes to the watched keys here, oldest first.  Read them with
+     * kv_page_next_change.  The bytes belong to `page`, so do not change or free them.
+     *
+     * All changes of one revision are returned together, unless they exceed WATCH_REVISION_BYTES.
+     * The next OP_WATCH then continues with the rest. */
     struct kv_page changes;
     /* The op's reference to those changes, which other watches may share (change_page.h).  It is
      * NULL if there are no changes. */
     struct change_page *page;
     uint64_t oldest; /* After ERR_COMPACTED, the oldest revision at which a watch can begin. */
-    raft_term term;  /* The node's current term, so that the submitter needs no `status` for it. */
+    raft_term term;  /* The node's current Raft term, which etcd's watch responses include. */
 
     /* The remaining fields are private to the node (src/node/requests/watches.c). */
     struct topic *topic;
@@ -516,7 +521,7 @@ struct backup_read_op {
      * of the backup. */
     size_t size;
 
-    struct blob *bytes; /* The node returns the requested bytes here. */
+    struct blob *bytes;
 };
 
 struct backup_close_op {
@@ -562,9 +567,11 @@ struct op {
      * address is known, the request fails at once with `elsewhere` set.  The caller can then
      * redirect its client to the leader. */
     bool at_leader;
-    /* Any thread may set this flag at any time to cancel the request.  A cancelled read soon fails
-     * with ERR_OVERLOADED or ERR_NO_LEADER.  So does a write that has certainly not been applied.
-     * Any other write continues.  A cancelled watch ends as if its deadline had passed. */
+    /* Any thread may set this flag at any time to cancel the request:
+     *   - A watch ends as if its deadline had passed.
+     *   - A write that may already have been applied ignores the flag.
+     *   - Other writes, and reads, soon fail.  Cancellation has no error code of its own, so they
+     *     report ERR_OVERLOADED or ERR_NO_LEADER. */
     atomic_bool cancelled;
     uint64_t deadline_ms; /* The time at which the request times out, on the monotonic clock. */
     /* Any number that identifies the client.  The node serves the large reads and expensive writes
@@ -627,29 +634,30 @@ struct op {
 
 /* Authorization
  *
- * A request with CREDENTIAL_UNCHECKED needs no permissions, but is refused if auth was enabled
- * through etcd's API.  CREDENTIAL_ROOT may do everything while its token is valid.  Other client
- * requests fail with ERR_UNAUTHENTICATED if the token is unknown or expired, or its secret is
- * wrong.  They fail with ERR_FORBIDDEN unless the client has these permissions in the state that
- * the request sees:
+ * The kind of a request's credential (auth.h) decides how the request is checked:
+ *   - CREDENTIAL_UNCHECKED is used on a node that runs without --auth.  It needs no permissions,
+ *     but is refused if auth was enabled through etcd's API.
+ *   - CREDENTIAL_ROOT may do everything while its token is valid.
+ *   - Any other request fails with ERR_UNAUTHENTICATED if its token is unknown, expired or wrong.
+ *     It fails with ERR_FORBIDDEN unless the client has the permission in this table.
  *
  *   request type            required permission
- *   GET                     read on the key
- *   LIST                    read on the query's whole range
- *   HISTORY                 read on the key or the prefix
- *   LEASE_GET               read on each key of the page
- *   KEEPALIVE               write on all keys of the lease, unless `query_only` is set
- *   WATCH                   read on its range, checked on completion and when roles change
- *   AUTH_LIST               AREA_AUTH; with `own`, any valid identity is enough
- *   WRITE                   see below
- *   CHANGE                  AREA_MEMBERS
- *   BACKUP_OPEN and _READ   AREA_BACKUP
- *   ENTRIES                 AREA_BACKUP
- *   DEFRAG                  AREA_OPERATE
+ *   OP_GET                  read on the key
+ *   OP_LIST                 read on the query's whole range
+ *   OP_HISTORY              read on the key or the prefix
+ *   OP_LEASE_GET            read on each key of the page
+ *   OP_KEEPALIVE            write on all keys of the lease, unless it only queries the lease
+ *   OP_WATCH                read on its range, checked on completion and when roles change
+ *   OP_AUTH_LIST            AREA_AUTH, unless a valid client lists only its own token
+ *   OP_WRITE                see below
+ *   OP_CHANGE (of members)  AREA_MEMBERS
+ *   OP_BACKUP_OPEN, _READ   AREA_BACKUP
+ *   OP_ENTRIES              AREA_BACKUP
+ *   OP_DEFRAG               AREA_OPERATE
  *   any type                also the permissions in the request's `need` field
  *
- * A WRITE is checked when it is applied, and needs the permission for each of its operations.  For
- * example, a get needs read, and a prefix delete needs write on the prefix.  A transaction also
+ * An OP_WRITE is checked when it is applied, and needs the permission for each of its operations.
+ * For example, a get needs read, and a prefix delete needs write on the prefix.  A transaction also
  * needs the permissions for its comparisons, and for the branch that is not taken.  Ending a lease,
  * or binding a key to it, needs write on all keys of the lease.  Changing roles or tokens needs
  * AREA_AUTH.
@@ -659,10 +667,10 @@ struct op {
  * the leader and checks once more.  Catching up takes at most a few election timeouts, and at most
  * AUTH_RECHECKS_MAX requests can wait for it at a time.
  *
- * A linearizable read, a write and a CHANGE see every change to roles and tokens that was
- * acknowledged before their submission.  Backups, INFO and STATUS are checked only against the
- * local state.  To check them against the latest state, first submit a BARRIER with the same
- * `need`.
+ * A linearizable read, a write and an OP_CHANGE see every change to roles and tokens that was
+ * acknowledged before their submission.  Backups, OP_INFO and OP_STATUS are checked only against
+ * the local state.  To check them against the latest state, first submit an OP_BARRIER (a read that
+ * only waits for the node to catch up) with the same `need`.
  *
  * To change roles and tokens, submit an OP_WRITE with a command such as command_encode_role.  That
  * works even if auth is off. */
@@ -676,11 +684,9 @@ void op_clear_result(struct op *op);
 /* Turns a completed OP_LIST or OP_LEASE_GET into the request for its next page, and frees the
  * current page. Call only if the page has `more` set. An OP_LIST continues at the same revision. */
 void op_next_page(struct op *op);
-/* Makes an OP_GET or OP_LIST see the keys exactly as an earlier request saw them.  The caller takes
- * `view` from that request, or from a struct kv_result.
- *
- * The read sees all changes before the position `view` (kv.h).  For example, the view {8, 3} shows
- * revision 7, plus those changes of revision 8 whose `sub` is below 3. */
+/* Makes an OP_GET or OP_LIST see exactly the changes before the position `view` (kv.h).  For
+ * example, the view {8, 3} shows revision 7, plus the first three changes of revision 8.  Use this
+ * to continue an earlier read on the same state. */
 static inline void op_read_at(struct op *op, struct kv_position view)
 {
     op->read.revision = view.revision - 1;
@@ -698,8 +704,9 @@ static inline bool op_is_write(const struct op *op)
     return op->type == OP_WRITE || op->type == OP_KEEPALIVE;
 }
 
-/* Returns true if the request is a write that waits until its command is ready. */
-static inline bool op_waits(const struct op *op)
+/* Returns true if the request is a write that the node may delay until it can succeed, such as a
+ * pop that waits for an item to arrive in its queue. */
+static inline bool op_waits_for_condition(const struct op *op)
 {
     return op->type == OP_WRITE && op->write.wait_until_ms != 0;
 }

@@ -19,8 +19,9 @@ enum storage_kind { STORAGE_LMDB, STORAGE_MEMORY };
 
 enum { OPTION_PATH_MAX = 3072, OPTION_LIST_MAX = 1024 };
 
-/* The smallest allowed value of --remove-dead-after, except for 0, which means "never".  Members
- * may send their status reports only once a second, so a shorter silence says nothing. */
+/* The smallest allowed value of --remove-dead-after, except for 0, which means "never".  A healthy
+ * member can be silent for a second between two status reports, so a shorter silence does not show
+ * that the member is dead. */
 enum { REMOVE_DEAD_AFTER_MIN_MS = 1000 };
 
 struct duration_range {
@@ -57,11 +58,13 @@ struct options {
     char dns_server[ADDRESS_MAX + 1]; /* The DNS server for --discover, as IP:port. */
     /* While this file exists, the node does not create a new cluster, in spite of `expect`. */
     char bootstrap_marker[OPTION_PATH_MAX];
-    /* True if the node is a *donor*: it gives the data of a backup to nodes that have lost all
-     * their disks, and is otherwise not a member (src/server/bootstrap/donor.h). */
+    /* True if the node is a *donor*: a standby node that rebuilds the cluster from a backup after
+     * all members have lost their disks (src/server/bootstrap/donor.h). */
     bool donor;
-    char restore_from[OPTION_PATH_MAX]; /* The backup that a donor restores by itself. */
-    char donor_addr[ADDRESS_MAX + 1];   /* The raft address of the cluster's donor. */
+    /* The path of a backup that the donor restores automatically, without waiting for an
+     * operator. */
+    char restore_from[OPTION_PATH_MAX];
+    char donor_addr[ADDRESS_MAX + 1]; /* The raft address of the cluster's donor. */
     /* True if --peers contained this node's own address, which options_load removes from
      * `peers`. */
     bool is_in_peers;
@@ -80,7 +83,8 @@ struct options {
     uint64_t auth_token_ttl_ms;
     bool open_discovery;
     bool redirect;
-    /* Further host names that the node accepts in a request's Host header, separated by commas. */
+    /* Host names that the node accepts in a request's Host header, separated by commas.  The node's
+     * own name, IP addresses and local names are accepted even if they are not listed. */
     char allow_hosts[OPTION_LIST_MAX];
     /* The origins of web pages that may send requests to this node, separated by commas. */
     char allow_origins[OPTION_LIST_MAX];

@@ -18,15 +18,14 @@ enum {
  * a bitmap of `words` 64-bit words. */
 struct pattern {
     size_t words, last_state;
-    /* Bitmaps of the states at which the pattern has a star.  For the pattern "ab*c", that is state
-     * 2.  A star can match the next byte of the key, and the automaton then stays in the same
-     * state.  Only `**` matches a slash, so there are two bitmaps:
-     *   stays[0]   used for any byte but a slash; has the states at `*` or `**`
-     *   stays[1]   used for a slash; has only the states at `**` */
+    /* The states that loop back to themselves, because the pattern has a star there.  For the
+     * pattern "ab*c", bit 2 is set in stays[0].
+     *   stays[0]   the states that loop on any byte but a slash (`*` or `**`)
+     *   stays[1]   the states that loop on a slash (`**` only) */
     uint64_t stays[2][PATTERN_WORDS_MAX];
-    /* For each of the 256 byte values, a bitmap of the automaton's states that this byte leads
-     * into.  Bit N is set if the byte equals the Nth literal byte of the pattern.  Reading it then
-     * leads from state N - 1 to state N. */
+    /* The automaton's forward transitions: one bitmap for each of the 256 byte values.  Bit N is
+     * set if that byte leads from state N - 1 to state N, because it is the pattern's Nth literal
+     * byte. */
     uint64_t enters[256 * PATTERN_WORDS_MAX];
 };
 
@@ -39,8 +38,9 @@ bool pattern_is_valid(struct slice text);
 void pattern_narrow(struct slice text, unsigned char buf[PATTERN_BOUNDS_SIZE], struct slice *lower,
                     struct slice *upper);
 void pattern_compile(struct pattern *pattern, struct slice text);
-/* Returns true if the pattern matches the whole key.  Adds the cost of the match to *steps, so that
- * the caller can limit its work.  The cost is at most pattern->words for each byte of the key. */
+/* Returns true if the pattern matches the whole key.  Adds the work done to *steps, so that the
+ * caller can limit its CPU time.  Each examined byte of the key costs about one step per 64 bytes
+ * of the pattern. */
 bool pattern_matches(const struct pattern *pattern, struct slice key, uint64_t *steps);
 
 #endif

@@ -107,8 +107,12 @@ struct standing {
 /* The callbacks from the network to its node.  All of them run on the event loop's thread. */
 struct network_events {
     /* Delivers the encoded `frames` that the peer `envelope->from` has sent.  Only the envelope's
-     * format has been checked.  `frames` points into `body`, so take a reference to `body` to keep
-     * any part of them.  Before returning VERDICT_REFUSED, write the reason to `why`, which has
+     * format has been checked.
+     *
+     * `frames` points into `body`.  To use the frames after it returns, the callback must take a
+     * reference to `body`.
+     *
+     * If the callback returns VERDICT_REFUSED, it must write the reason to `why`, a buffer of
      * REFUSAL_MAX bytes. */
     enum verdict (*on_body)(void *arg, const struct envelope *envelope, struct blob *body,
                             struct slice frames, char *why);
@@ -121,13 +125,13 @@ struct network_events {
     /* Reports that `peer` refused this node's connection, for the reason `why`.  The frames queued
      * for the peer then go to on_unsent. */
     void (*on_refused)(void *arg, raft_id peer, const char *why);
-    /* If two processes run on copies of this node's data directory, one of them must stop.  This
-     * callback fills *out with this process's facts for that decision, such as its term and commit
-     * index.  Returns false if the directory's secret key is not on disk yet. */
+    /* If two processes run on copies of this node's data directory, they exchange signed statements
+     * of their term and commit index, to decide which one must stop.  This callback fills *out with
+     * those values and the signing key.  Returns false if the key is not on disk yet. */
     bool (*get_standing)(void *arg, struct standing *out);
     /* Reports that a second process is running on a copy of this node's data directory, and that
      * only the second process may continue (src/peer/claim.h).  This node must stop taking part in
-     * the cluster.  `peer` is the member that delivered the proof of the conflict. */
+     * the cluster.  `peer` is the member that relayed the second process's message. */
     void (*on_duplicate_wins)(void *arg, raft_id peer);
     void *arg;
 };

@@ -14,10 +14,11 @@ struct auth_span {
     const struct auth_permission *first, *last;
 };
 
-/* The combined permissions of all roles of one identity.  An identity may have 1,024 permissions,
- * and each operation of a request must be checked against them.  To make each check a binary
- * search, the permissions are sorted and merged into key ranges in advance.  A zeroed struct allows
- * nothing. */
+/* The combined permissions of all roles of one authenticated client.  A zeroed struct allows
+ * nothing.
+ *
+ * A client can have up to 1,024 permissions.  They are sorted and merged into key ranges in
+ * advance, so that checking a key is a binary search. */
 struct auth_rights {
     uint32_t areas;
     struct auth_spans {

@@ -14,9 +14,10 @@ struct task_progress {
     /* How many units are finished, and how many there are in all.  `total` is 0 if it is not
      * known. */
     uint64_t done, total;
-    /* The task has finished `timed` units in `elapsed_ms`, which gives its rate.  `timed` is less
-     * than `done` if the task was resumed, because the earlier work was not timed. */
-    uint64_t timed, elapsed_ms;
+    /* How many units were finished during `elapsed_ms`.  For a resumed task this is less than
+     * `done`, which includes the work of earlier runs. */
+    uint64_t timed;
+    uint64_t elapsed_ms;
 };
 
 /* Estimates the remaining time from the average rate so far.  Returns UINT64_MAX if no estimate is

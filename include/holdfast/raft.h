@@ -45,7 +45,8 @@ typedef uint64_t raft_ticket;
 
 enum {
     RAFT_MEMBERS_MAX = 16, /* This limit must equal MEMBERS_MAX in limits.h. */
-    RAFT_BATCH_MAX = 1024, /* The most entries in one event or one message. */
+    /* The most log entries in one proposal or one AppendEntries message. */
+    RAFT_BATCH_MAX = 1024,
     /* The most distinct terms that the core remembers for its log.  Beyond that, the core treats
      * the entries of the oldest term as compacted. */
     RAFT_RUNS_MAX = 4096,
@@ -56,18 +57,15 @@ enum {
     /* The most messages that one call of raft_step can produce. */
     RAFT_OUTBOX_MAX = 4 * RAFT_MEMBERS_MAX + 4,
     RAFT_VOTERS_MAX = 7, /* This limit must equal VOTERS_MAX in limits.h. */
-    /* A witness (a voter that stores no log) remembers one log position, and votes only for
-     * candidates whose log reaches that position.  Each heartbeat advances the position to the
-     * leader's commit index.  The witness saves these advances to disk at most once in this
-     * interval. */
+    /* A witness (a voter without a log) stores just one log position, its "mark".  When heartbeats
+     * advance the mark, the witness saves it to disk at most once in this interval. */
     RAFT_MARK_SAVE_MS = 60 * 1000,
-    /* The core keeps at most this many configurations after the latest one that it knows to be
-     * committed.  Beyond that limit it drops the oldest.
+    /* The most configuration entries that the core keeps until it learns that they are
+     * committed.  A lagging server can receive many before its commit index catches up.
      *
-     * Dropping the oldest is safe.  A leader appends a configuration only after the previous one is
-     * committed.  So all configurations in a log but the newest are committed, even if this server
-     * does not know that yet.  A truncation can erase only the newest, and the core then needs only
-     * the one before it. */
+     * Beyond this limit, the core drops the oldest.  That is safe, because the cluster has
+     * already committed all but the newest: a leader appends a configuration only after it has
+     * committed the previous one. */
     RAFT_CONFIGS_MAX = 64,
 };
 
@@ -106,11 +104,12 @@ enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER }
 struct raft_members {
     uint32_t n;
     bool joint;
-    /* True if these are the initial members of a new cluster.  While the log is empty, an election
-     * needs the votes of all of them.  Otherwise a member could vote, lose its disk, and vote again
-     * in the same term, and so help to elect two leaders.  Later a majority is enough: the first
-     * log entry records the id of each member's data directory, so a member with a new disk is
-     * recognized, and its vote is ignored. */
+    /* True if these are the initial members of a new cluster, whose log is still empty.  A
+     * candidate then needs the votes of all members, not just of a majority.
+     *
+     * The reason is that no log entry records the members' data directories yet, so a member that
+     * has lost its disk cannot be recognized.  It could vote twice in one term, and give two
+     * candidates a majority each. */
     bool bootstrapping;
     /* The cluster version, which selects the features that members may use (cluster_version.h).
      * The core only ensures that the version never decreases. */
@@ -233,9 +232,9 @@ struct raft_msg {
              * configuration. */
             bool witness;
         } vote_reply;
-        /* An AppendEntries message.  It names the entries prev+1 .. prev+n, but does not contain
-         * them.  The caller reads the entries from the log, and may split them over several
-         * messages. */
+        /* The header of an AppendEntries message for the entries prev+1 .. prev+n.  The code that
+         * sends the message must read those entries from the log and attach them.  It may split
+         * them over several messages. */
         struct {
             raft_index prev;
             raft_term prev_term;
@@ -267,16 +266,17 @@ struct raft_msg {
              * `ping` that the leader has received from this follower, or 0.  The follower uses it
              * to measure how stale its own data is. */
             uint64_t pong;
-            /* Says how fresh `commit` is.  Let T be the time at which the follower sent the ping
-             * that `pong` echoes.  Every entry that was committed before T - behind_ms has an index
-             * of at most `commit`.  For example, with T = 1000 on the follower's clock and
-             * behind_ms = 30, `commit` is up to date as of 970. */
+            /* The age of `commit`, from which the follower bounds its own staleness.  The leader
+             * knows that `commit` was up to date when a majority last confirmed its leadership.
+             * `behind_ms` is the time from that confirmation until the leader received the
+             * number that `pong` echoes, or 0 if the confirmation came later. */
             uint32_t behind_ms;
-            /* A witness is a voter without a log.  `fewer_copies` is true while commits rely on a
-             * witness's acknowledgements, so that entries are stored on fewer servers than usual.
-             * `bypassed` tells the receiving follower that the leader commits entries without it,
-             * by counting the witness instead. */
-            bool fewer_copies, bypassed;
+            /* True while a witness (a voter without a log) stands in for a missing voter.  New
+             * entries are then stored on fewer servers than usual. */
+            bool fewer_copies;
+            /* True if the leader commits entries without waiting for this follower, because the
+             * witness completes the majority.  The follower may then lack committed entries. */
+            bool bypassed;
         } heartbeat;
         struct {
             uint64_t round;
@@ -325,17 +325,17 @@ enum raft_event_type {
     RAFT_DISK,
     /* Changes the configuration (paper §6, thesis 4.3).
      *
+     * A configuration records each member's incarnation, the id of its data directory.  The core
+     * takes the incarnations from the current configuration, or else from the members' replies.
+     * Only for a learner does it fall back to the incarnation that the caller has supplied.
+     *
      * The result is RAFT_BUSY if:
      *   - another change is under way,
      *   - no entry of this term is committed yet (pitfall B29 in docs/internals/TESTING.md), or
      *   - the core does not know the incarnation of a voter in the new configuration yet.
      *
      * The result is RAFT_INVALID if the new configuration has no voter, lists an id twice or
-     * changes nothing, or if the old and new members together are too many.
-     *
-     * An incarnation is the id of a member's data directory.  The core takes it from the current
-     * configuration, or else from the member's replies.  If neither has it, a learner gets the
-     * incarnation that the caller has supplied. */
+     * changes nothing, or if the old and new members together are too many. */
     RAFT_CHANGE,
     /* The caller is about to delete the log up to `last`, so the core must not ask for those
      * entries any more.  The result is RAFT_INVALID if the entry `last` is not committed.  If that
@@ -357,8 +357,8 @@ enum raft_event_type {
 struct raft_latency {
     /* The network round trip from this server to a majority of the voters. */
     uint32_t round_trip_ms;
-    /* The time that a voter needs to make a write durable.  For a write that has not finished yet,
-     * the time elapsed so far is used. */
+    /* The time within which a majority of the voters can make a write durable.  An unfinished write
+     * counts with the time that it has taken so far. */
     uint32_t write_ms;
     /* The longest silence to expect from a healthy member.  A member sends nothing while it waits
      * to read a page from its disk, so the core adds this time to its timeouts.  On a follower, set
@@ -370,8 +370,8 @@ struct raft_latency {
 struct raft_event {
     enum raft_event_type type;
     raft_msec now; /* The current time.  It must not be earlier than that of the previous event. */
-    /* The lowest cluster version with which a new cluster starts.  The field is ignored unless this
-     * event makes the server the first leader of a new cluster. */
+    /* Used only if this event makes the server the first leader of a new cluster.  The server then
+     * raises the cluster version (raft_members.version) to at least this value. */
     uint16_t first_version;
     union {
         struct {
@@ -380,8 +380,8 @@ struct raft_event {
             const struct raft_entry *entries;
         } recv;
         struct {
-            /* The kinds of the `n` new entries: either 1 to RAFT_BATCH_MAX entries of RAFT_DATA, or
-             * a single RAFT_NOOP. */
+            /* The kind of each of the `n` new entries.  Either all are RAFT_DATA, or the only entry
+             * is a RAFT_NOOP.  `n` must be between 1 and RAFT_BATCH_MAX. */
             const enum raft_kind *kinds;
             uint32_t n;
         } propose;
@@ -472,22 +472,24 @@ struct raft_update {
     /* True if the leader commits entries with the help of a witness (a voter without a log), so
      * that new entries are on fewer disks than usual.  A follower learns this from heartbeats. */
     bool fewer_copies;
-    /* True if the leader commits entries by counting the acknowledgement of a witness (a voter
-     * without a log) in place of this follower's.  This follower may then lack committed entries,
-     * and so be unable to win an election. */
+    /* True if this follower may lack committed entries, because the leader does not wait for it.
+     * The leader counts the witness toward its majority instead. */
     bool bypassed;
     raft_msec deadline; /* The caller must deliver RAFT_TICK no later than this time. */
 
     /* The actions that the caller must take, as bits such as RAFT_SAVE_VOTE. */
     uint32_t what;
-    /* The sequence number of the disk write that this update asks for, or 0 if there is nothing to
-     * save.  The caller must store the vote and the entries of one update in one transaction. */
+    /* The sequence number of the disk write that this update asks for, or 0 if there is nothing
+     * to save.  If the write includes both a vote and entries, the caller must store them
+     * atomically. */
     raft_ticket ticket;
     struct {
-        raft_index first;
-        /* Store the event's entries[skip .. skip+n) at the log indices first .. first+n-1.  For a
-         * RAFT_PROPOSE event, no entry is skipped, and the caller gives each entry the current
-         * term. */
+        raft_index first; /* With RAFT_SAVE_ENTRIES, the log index of the first entry to store. */
+        /* The caller skips the first `skip` of the entries that it passed to raft_step, and
+         * stores the next `n`.
+         *   - For entries from the leader's append, `skip` may be above 0.
+         *   - For entries that the caller has proposed, `skip` is 0.  The caller must store them
+         *     with the current term. */
         uint32_t skip, n;
         raft_index base; /* With RAFT_SAVE_BASE, the last entry that the snapshot includes. */
         raft_term base_term;
@@ -526,15 +528,15 @@ struct raft_boot {
      * then ignores all messages and never campaigns, until it installs a snapshot
      * (RAFT_INSTALLED). */
     bool stateless;
-    /* Only for a witness (a voter without a log): the index and term that the witness last saved to
-     * disk for the action RAFT_SAVE_MARK. */
+    /* Used only by a witness, a voter that stores a single log position instead of a log.  `mark`
+     * is that position: the index and term of the newest entry that the witness knows of. */
     struct raft_position mark;
     /* Before the restart, the server may have promised a leader not to vote for others for up to
      * this long.  It waits that long before it votes again. */
     raft_msec promised_ms;
-    /* A cluster configuration to start from: either the one in effect at the index `commit`, or the
-     * one at `base_index`.  The later configurations go in `configs`.  This server need not be one
-     * of the members. */
+    /* The cluster configuration from which the server starts.  The caller may pass the one in
+     * effect at `commit` or the one in effect at `base_index`.  Both work, as long as `configs`
+     * has all later ones.  This server need not be one of the members. */
     struct raft_members members;
     /* The configuration entries in the log that are newer than `members`, oldest first. */
     const struct raft_config_at {
@@ -600,8 +602,9 @@ enum raft_trace {
     RAFT_TRACE_PROBE,
     /* A leadership transfer has progressed: v = { target, enum raft_transfer_stage }. */
     RAFT_TRACE_TRANSFER,
-    /* The log has more than RAFT_RUNS_MAX distinct terms, so the core has forgotten the entries of
-     * the oldest term: v = { last forgotten index }. */
+    /* The log has more than RAFT_RUNS_MAX distinct terms, so the core now treats the entries of the
+     * oldest term as compacted, although they are still on disk: v = { index of the last such entry
+     * }. */
     RAFT_TRACE_TERMS_DROPPED,
     /* The core has switched to a different configuration: v = { its log index, number of members,
      * number of voters, 1 if joint }. */
@@ -686,12 +689,12 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now);
  * result is valid until the next raft_step. */
 raft_msec raft_lease(const struct raft *r);
 
-/* Reports how fresh this server's commit index is.  Returns a time T, and sets `*commit` to an
- * index such that every entry committed before T is at or below it.  Returns 0 if the server knows
- * no time for which that holds.
+/* Tells how fresh this server's knowledge of the commit index is.  Returns a time T and sets
+ * `*commit`, such that every entry that the cluster committed before T has an index of at most
+ * `*commit`.  Returns 0 if the server cannot promise that for any T.
  *
- * T is derived from when this server sent a message that was later answered.  Arrival times are
- * never used, because a message may have waited in a socket while the process was paused. */
+ * The promise holds even if the process was paused, because T is derived from when messages were
+ * sent, not from when their answers were read. */
 raft_msec raft_freshness(const struct raft *r, raft_msec now, raft_index *commit);
 
 /* These functions return how long to wait for a peer's answer.  Use the first if the answer needs

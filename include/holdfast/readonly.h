@@ -55,8 +55,11 @@ struct readonly_entry {
     struct record record; /* The decoded entry, which is valid only if `err` is OK. */
 };
 typedef bool readonly_entry_fn(void *arg, const struct readonly_entry *entry);
-/* Calls `fn` for each log entry from index `first` on, in order, and continues past gaps.  One LMDB
- * row holds several entries.  A malformed row is reported once, as damage to its last entry. */
+/* Calls `fn` for each log entry from index `first` on, in order.  Missing entries do not stop the
+ * scan.
+ *
+ * One LMDB row holds several entries.  If a row is malformed, `fn` gets one call for the whole row,
+ * with ERR_CORRUPT and the index of the row's last entry. */
 MUST_CHECK enum err readonly_entries(struct readonly *readonly, raft_index first,
                                      readonly_entry_fn *fn, void *arg);
 /* Finds the indexes of the first and the last log entry.  Both are 0 if the log is empty.  Returns

@@ -87,8 +87,8 @@ struct row_decoder {
      * `space` is the disk space that the rows need, in bytes. */
     uint64_t version, space, digest;
     bool ended;
-    /* After ERR_CORRUPT, describes the damage.  The text lacks a subject, which the caller adds:
-     * for example, "is cut off at byte 4096, ...". */
+    /* After ERR_CORRUPT, a description of the damage, such as "is cut off at byte 4096, ...".  To
+     * make a message, put the name of the stream in front of it. */
     char fault[160];
 
     /* The decoder keeps the previous row's key here, to check that the keys ascend. */

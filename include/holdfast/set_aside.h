@@ -17,7 +17,8 @@ struct set_aside {
         SET_ASIDE_ENTRIES,
         SET_ASIDE_STATE, /* Keep a copy of both the log entries and the old state. */
     } what;
-    struct raft_position after; /* Only the log entries after this position are kept. */
+    /* The copy contains only the log entries after this position. */
+    struct raft_position after;
 };
 
 /* The subfolder of the data directory that holds the log entries saved by SET_ASIDE_ENTRIES.  Like

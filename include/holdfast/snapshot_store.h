@@ -61,10 +61,12 @@ enum snapshot_job_type {
     /* Cancels a running SNAPSHOT_SCRUB, and does nothing else.  (Every other job also cancels a
      * scrub, as a side effect.) */
     SNAPSHOT_END_SCRUB,
-    /* Defragments the state by making a compact copy of it, and describes the copy in `info`.  The
-     * copy's file gets `size` bytes of extra disk space.  Install the copy like a snapshot that was
-     * received and verified, and do not write to the state until then.  If a snapshot was being
-     * received, this job drops it. */
+    /* Defragments the state by making a compact copy of it, and describes the copy in job->info.
+     * The copy's file gets job->size bytes of preallocated free space for later writes.  Drops
+     * any snapshot that was being received.
+     *
+     * The caller must install the copy like a received and verified snapshot.  The state must
+     * not be written between this job and the installation. */
     SNAPSHOT_REWRITE,
 };
 
@@ -84,9 +86,9 @@ struct snapshot_job {
      * None of these errors ends the process. */
     enum err err;
     enum shortage shortage; /* If `err` is ERR_NO_SPACE, this says which resource ran out. */
-    /* An option of SNAPSHOT_BEGIN.  If true, the store may delete the current state when there is
-     * no other way to free enough disk space.  It then ends the process.  After the restart, the
-     * node treats the missing state as damaged, and fetches a snapshot. */
+    /* An option of SNAPSHOT_BEGIN, for a disk that cannot hold both the current state and the
+     * snapshot.  If true, the store may as a last resort delete the state and exit the process.
+     * The restarted node has no state, and fetches a snapshot into the freed space. */
     bool may_discard_state;
     /* An option of SNAPSHOT_BEGIN.  If true, installing the snapshot moves the old state to a
      * `set-aside` folder instead of deleting it.  The job fails with ERR_LOCKED if

@@ -10,12 +10,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Returns true if the state file can grow enough to hold its data, plus the reserve of space that
- * is needed to delete all keys.  `flushed` holds the state machine's counters of space usage as of
- * the last flush to that file.
+/* Returns true if the disk has room for the state file's data plus a reserve.  Even a delete
+ * needs new pages, so the reserve must suffice to delete all keys.  The reserve is computed from
+ * `flushed`, the state machine's counters of space usage as of the last flush.
  *
- * Whatever the result, sets *needed_disk_bytes to the total disk space needed, including the space
- * that is kept free for the log. */
+ * Whatever the result, sets *needed_disk_bytes to the total disk space needed, including the
+ * space that is kept free for the log. */
 bool space_reserves_fit(const struct state_stats *state, struct charges flushed,
                         uint64_t *needed_disk_bytes);
 

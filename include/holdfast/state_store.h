@@ -25,8 +25,9 @@ enum state_table {
     TABLE_LEASE_KEYS,  /* Has a row for each pair of a lease and a key that is bound to it. */
     TABLE_IDEMPOTENCY, /* Holds the results of writes with an idempotency key, for retries. */
 
-    /* The last three tables hold the history of the keys.  They may differ between nodes, because
+    /* The tables from here on hold the history of the keys.  They may differ between nodes, because
      * each node deletes the compacted history at its own pace. */
+
     /* Maps each deleted key to the point in the history (revision and change number) at which it
      * was deleted. */
     TABLE_DELETED,
@@ -150,8 +151,8 @@ struct state_store {
     /* True if the state's file was found damaged at startup.  The store then appears empty until a
      * snapshot is installed. */
     bool damaged;
-    /* True if the state is not really damaged, although `damaged` is set.  Instead, this node
-     * deleted its own state to make disk space for an incoming snapshot. */
+    /* True if this node has deleted its own state, to make disk space for an incoming snapshot.
+     * `damaged` is then set too. */
     bool discarded;
     /* The store copies each large row to the heap when the row is read.  This is the number of
      * copies that the current read has made and not yet freed with the store's `release`
@@ -161,10 +162,9 @@ struct state_store {
     bool exceeds_memory;
     /* The total time that reads have waited for pages that were not in the page cache. */
     uint64_t waited_us;
-    /* Counts the work that reads spend on long keys, so that callers can charge it to their time
-     * budget.  A long key is stored in segments of KEY_SEGMENT_SIZE bytes.  Each time a read
-     * verifies a key's checksum, the counter grows by one for each segment after the first.  This
-     * includes the two neighbouring keys that a search for an absent key verifies. */
+    /* Measures the extra processor time that reads have spent on the checksums of long keys.  A
+     * long key is stored in several segments (long_keys.h).  Reading a key of n segments adds n -
+     * 1, so an ordinary key adds nothing. */
     uint64_t verified_segments;
 
     /* While `no_wait` is true, a get that needs a page from the disk may return ERR_OVERLOADED

@@ -38,8 +38,7 @@ enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
 /* The approximate upper bound on the bytes that one unit of work adds to the write buffer.  It
  * holds both for applying entries and for deleting compacted versions. */
 enum { WORK_BUFFER_BYTES = 32 };
-/* The minimum cost of changing one table row, in units of work.  WORK_PER_US units take about a
- * microsecond. */
+/* Changing one table row costs at least this many units of work (about 50 ns each). */
 enum { WORK_ROW_MIN = 8 };
 
 /* Creates a state machine on top of `store`, which must outlive it.  Loads the parts of the state
@@ -66,10 +65,7 @@ void statemachine_free(struct statemachine *sm);
  * (see record_unknown_part).  After ERR_FOREIGN, ERR_CORRUPT or ERR_IO the node must stop, and
  * statemachine_seal returns no further batch to flush.
  *
- * If the entry's command is merely refused, the error is in `result->err`, not in the return value.
- * For example, a member publishes its name and addresses with a COMMAND_ANNOUNCE.  `result->err` is
- * then ERR_BAD_REQUEST if the member is not in the stored configuration, and ERR_TOO_LARGE if
- * MEMBERS_MAX other members have already announced themselves. */
+ * A refused command still counts as applied.  Its error is in `result->err`. */
 MUST_CHECK enum err statemachine_apply_part(struct statemachine *sm, const struct record *entry,
                                             uint64_t *work, struct command_result *result,
                                             bool *done);
@@ -146,10 +142,9 @@ struct buffer_usage {
     uint64_t appended_bytes; /* The part of `bytes` that holds new rows of TABLE_REVISIONS. */
     /* The most that the buffer's rows can add to the state's file, in bytes (state_row_charge). */
     uint64_t charge;
-    /* The number of buffered rows, used to bound how many pages a flush can rewrite.  A row with a
-     * long key counts once for each KEY_SEGMENT_SIZE bytes of the key, rounded up, because the
-     * store needs that many LMDB rows for it.  Rows that are appended to the end of TABLE_REVISIONS
-     * are not counted. */
+    /* The number of key segments in the buffer, which bounds how many pages a flush can rewrite.  A
+     * segment is up to KEY_SEGMENT_SIZE bytes of a key, and takes one LMDB row.  Rows that are
+     * appended to TABLE_REVISIONS are not counted. */
     uint64_t segments;
     /* The estimated number of pages that flushing this buffer rewrites, in all tables except
      * TABLE_REVISIONS. */

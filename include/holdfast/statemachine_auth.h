@@ -5,7 +5,7 @@
  *
  * All nodes must authorize a log entry in the same way.  So a token's expiry is checked against the
  * *state's clock*, and not against the node's own clock.  The state's clock is the latest time
- * stamp of any applied log entry.  It starts running when the first role or token is created. */
+ * stamp of any applied log entry, or 0 until the first role or token is created. */
 #ifndef HOLDFAST_STATEMACHINE_AUTH_H
 #define HOLDFAST_STATEMACHINE_AUTH_H
 
@@ -54,23 +54,25 @@ bool statemachine_token_is_valid(const struct statemachine *sm, const struct com
  * every operation of the command.  Reads no keys. */
 bool statemachine_permits(const struct statemachine *sm, const struct command *command);
 
-/* A list of roles and tokens.  Each is encoded as the command that creates it, so decode them with
- * role_decode and token_decode (command_auth.h). */
+/* A list of encoded roles and tokens.  Decode them with role_decode and token_decode
+ * (command_auth.h).  Their encoding is that of the commands that create them. */
 struct auth_list {
     /* Set this to list only the requesting client's token and that token's roles.  The list is then
      * empty for a client without a token. */
     bool own;
-    /* If `own` is set, this may name a token to list in place of the requester's own.  The list
-     * includes that token's roles.  Set it only for requests that the node itself makes
-     * (CREDENTIAL_NODE), never for a client's. */
+    /* A user name, or empty.  Ignored unless `own` is set.  If this user exists, the list has that
+     * user's token and roles instead of the requesting client's.
+     *
+     * A client must not read another user's token, so only the node's internal requests
+     * (CREDENTIAL_NODE) may set this field. */
     struct slice user;
     uint32_t n_roles, n_tokens;
     /* The roles are sorted by name, and the tokens by id. */
     struct blob *roles[ROLES_MAX], *tokens[TOKENS_MAX];
 };
-/* Fills `list` with all roles and tokens.  If list->own is set, lists only the requester's token
- * (or the token that list->user names) and its roles.  `token` is the id of the requester's token,
- * or 0 if the requester has none.  The caller must release the list with auth_list_clear. */
+/* Fills `list` with roles and tokens.  Set list->own and list->user beforehand to choose which
+ * ones.  `token` is the id of the requesting client's token, or 0 if that client has none.  The
+ * caller must release the list with auth_list_clear. */
 void statemachine_list_auth(const struct statemachine *sm, uint64_t token, struct auth_list *list);
 /* Releases the roles and tokens in `list`, but does not free `list` itself. */
 void auth_list_clear(struct auth_list *list);

@@ -1,10 +1,11 @@
-/* statemachine_charges.h - reports an upper bound on the disk space that the writes have used
- * (src/statemachine/charges.c).
+/* statemachine_charges.h - reports an upper bound on how much all writes so far have grown the
+ * state's file (src/statemachine/charges.c).
  *
- * The *charge* of a change is the most that it can add to the state's file, in bytes.  The leader
- * sets a limit on the total of all charges, so that no committed write can overfill a disk.  A
- * delete needs space too, but must still work at that limit.  So the put that creates a key is
- * charged for the key's delete in advance. */
+ * The *charge* of a change is the most that it can add to the file, in bytes.  The leader sets a
+ * limit on the total of all charges, so that no committed write can overfill a disk.
+ *
+ * A delete grows the file too, because the key's history records the delete.  But a full cluster
+ * must still accept deletes.  So the put that creates a key pays in advance for deleting it. */
 #ifndef HOLDFAST_STATEMACHINE_CHARGES_H
 #define HOLDFAST_STATEMACHINE_CHARGES_H
 
@@ -26,10 +27,9 @@ struct charges {
      * Those bytes are charged in advance, when the key is created.  `prepaid` is the part of
      * `charged` that is for deleting the keys that exist now. */
     uint64_t prepaid;
-    /* A delete with an idempotency key stores its result, which takes space.  Each member keeps
-     * this many bytes free for such results, so that deletes work even when the store is full.  The
-     * member subtracts these bytes from the free space that it reports to the leader.  They are not
-     * part of `charged`. */
+    /* The bytes that each member keeps free so that deletes work even when the store is full.  A
+     * delete may need space to record its result, for answering a retry.  These bytes are not part
+     * of `charged`.  Instead, each member subtracts them from the free space that it reports. */
     uint64_t result_reserve;
 };
 /* How much space the writes have used, and the limits at which further writes are refused. */
@@ -41,8 +41,8 @@ struct state_account {
     /* A write is refused if it would raise `data_bytes`, the size of the current keys and values,
      * above `quota`.  A quota of 0 means no limit. */
     uint64_t data_bytes, quota;
-    /* `charged` and the other totals of struct charges, as the last completed flush wrote them to
-     * disk. */
+    /* The value that `charged` had at the last completed flush to disk, and the bytes that were
+     * reserved for deletes at that time. */
     struct charges durable;
 };
 struct state_account statemachine_account(const struct statemachine *sm);

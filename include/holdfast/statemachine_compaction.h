@@ -32,12 +32,11 @@ uint64_t statemachine_history_bytes(const struct statemachine *sm);
  * approximate size of the changes that wait for a sweep: those compacted since the last call of
  * statemachine_begin_sweep. */
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
-/* Sets *revision to the latest revision up to which the history may be compacted.  A revision
- * qualifies if at least `bytes` of later changes would remain.  A revision also qualifies if it is
- * older than the time `time_ms`.  Pass 0 for `time_ms` to go by size alone.
+/* Finds how far the history may be compacted.  Sets *revision to the later of these two:
+ *   - The latest revision that is followed by at least `bytes` of changes.
+ *   - The latest revision that was made before the time `time_ms`.  Pass 0 to go by size alone.
  *
- * If nothing more may be compacted, sets *revision to the revision of the last compaction
- * (statemachine_compacted). */
+ * If nothing more may be compacted, sets *revision to statemachine_compacted. */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
                                                  uint64_t time_ms, uint64_t *revision);
 /* Begins a sweep, which deletes the old key versions that are not needed to read `revision` or any
@@ -50,8 +49,9 @@ bool statemachine_is_sweeping(const struct statemachine *sm);
 /* Continues to delete compacted versions, until none is left or the time budget `*work` is
  * spent. */
 MUST_CHECK enum err statemachine_sweep(struct statemachine *sm, uint64_t *work);
-/* Returns the revision up to which the versions discarded by compaction have all been deleted.  The
- * deletes may still be in the write buffer, and not yet on disk. */
+/* Returns how far the sweep has got: it has deleted every key version that was replaced at or
+ * before the returned revision.  The deletes may still be in the write buffer, and not yet on
+ * disk. */
 uint64_t statemachine_swept(const struct statemachine *sm);
 /* Like statemachine_swept, but counts only deletes that were flushed to the state store. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm);

@@ -3,6 +3,9 @@
  * Each RAFT_MEMBERS entry replaces the configuration, which says who the members are.  In addition,
  * each member *announces* its name and addresses with a COMMAND_ANNOUNCE.
  *
+ * An announcement is refused with ERR_BAD_REQUEST if the member is not in the stored configuration,
+ * and with ERR_TOO_LARGE if MEMBERS_MAX other members have already announced themselves.
+ *
  * When a member is removed, the state deletes its announcement and remembers its id as removed.
  * This happens with the final configuration of the change, not with the joint one.
  *

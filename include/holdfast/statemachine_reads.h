@@ -4,14 +4,12 @@
  * before that position.  kv_view_at(R) is the view of the state at revision R.  The data in a view
  * never changes, so a long read can pause and continue while later entries are applied.
  *
- * A view must not be later than kv_view_at(statemachine_revision).  One revision can have many
- * changes, and a view can lie between two of them.  While that revision is only partly applied, use
- * such a view only if it came from the result of one of the revision's operations (kv_result.view).
- *
- * The caller must refuse a new read of any revision before statemachine_compacted.  These functions
- * do not check that.  They return ERR_COMPACTED only once this node has begun to delete the old
- * versions, and each node does that at a different time (statemachine_horizon).  Without the
- * caller's check, the same read could succeed on one node and fail on another.
+ * The caller must check the view of a new read:
+ *   - It must not be later than kv_view_at(statemachine_revision).
+ *   - It must not be before the revision statemachine_compacted.  Do not rely on ERR_COMPACTED for
+ *     this: each node deletes old versions at its own pace, so the nodes would answer differently.
+ *   - It may lie inside a partly applied transaction only if it comes from that transaction's
+ *     results (kv_result.view).
  *
  * The rules in statemachine.h about time budgets, errors and threads apply here too. */
 #ifndef HOLDFAST_STATEMACHINE_READS_H
@@ -117,9 +115,9 @@ struct list_query list_query_of(const struct kv_op *op);
 struct list_result {
     struct kv_page items;
     uint64_t n; /* The number of items, or for a `count_only` query the number of keys. */
-    /* How many keys a `changed_only` query has skipped because they did not change.  This number
-     * can differ between nodes.  It may include keys that were deleted long ago, and each node
-     * forgets those keys at its own pace after a compaction. */
+    /* The number of unchanged keys that a query for changed keys (`changed_only`) has skipped.  It
+     * can differ between nodes: it includes the tombstones of deleted keys, which each node removes
+     * at its own pace. */
     uint64_t unchanged;
     /* True if the page is finished.  False if the work budget ran out first: then call
      * statemachine_list again with the same arguments. */
@@ -131,7 +129,8 @@ struct list_result {
      * that a delimiter groups under one prefix.  This is the key at which the list resumes after
      * the latest jump, or NULL if there was none. */
     struct blob *bound;
-    /* Only statemachine_list uses this field.  It holds the state of a paused count, or is NULL. */
+    /* Private to statemachine_list.  Holds the progress of a `count_only` query whose time budget
+     * has run out, so that the next call can continue.  NULL otherwise. */
     struct count_progress *count_progress;
 };
 /* Frees the memory that `result` holds, and zeroes it for reuse. */
@@ -159,12 +158,8 @@ struct changes_query {
      * within a single revision, it stops without finishing that revision. */
     size_t revision_bytes_max;
     struct slice match; /* If not empty, only keys that match this pattern (pattern.h) count. */
-    /* The most processor time that this query should take out of `*work`, the budget passed to
-     * statemachine_changes, or 0 for no such limit.  The call checks the limit only between
-     * revisions, so it may spend more.
-     *
-     * Passing a smaller `*work` would limit the query too, but would hide its true cost: a budget
-     * of 100 ends at 0, whether the call has spent 100 or 5,000. */
+    /* Once statemachine_changes has done this many units of work, it stops at the end of the
+     * current revision.  0 means no limit other than the function's `*work` argument. */
     uint64_t work_max;
 };
 /* Appends to `out` the changes that `query` selects, oldest first.
@@ -240,12 +235,14 @@ MUST_CHECK enum err statemachine_history(struct statemachine *sm, const struct h
 struct program_run;
 struct program_run *program_run_new(void);
 void program_run_free(struct program_run *run); /* Does nothing if `run` is NULL. */
-/* Sets the current value of the lease clock, from which the transaction computes the time that keys
- * have left.  Without this call, it uses the clock of the last applied entry. */
+/* Sets the current time, from which the transaction computes each key's remaining time to live.
+ * `clock_ms` is on the same clock as statemachine_lease_clock.  The default is that clock's value
+ * at the last applied entry. */
 void program_run_set_lease_clock(struct program_run *run, uint64_t clock_ms);
-/* Runs the read-only transaction `command` until the time budget `*work` is spent.  Call it again
- * with the same arguments until it sets *done.  `result` is then the same as if the command had
- * been applied from the log, and it points into `run`.
+/* Runs the read-only transaction `command` until it finishes or the time budget `*work` is spent
+ * (in units of about 50 ns).  Until *done is set, call it again with a new budget and otherwise the
+ * same arguments.  `result` is then the same as if the command had been applied from the log, and
+ * it points into `run`.
  *
  * Returns ERR_COMPACTED if this node has meanwhile begun to delete old key versions that the
  * transaction needs (see program_run_oldest). */

@@ -28,7 +28,7 @@ enum { PAGE_BYTES = 4096 };
  * Fragmentation does not matter for these figures.  A large row is stored in parts, so no row needs
  * contiguous pages, and any free page is usable unless a read transaction still needs it. */
 struct store_space {
-    /* The size of the disk blocks that the store holds, whether or not they contain data.  This
+    /* The total disk space that is allocated to the store, whether or not it contains data.  This
      * excludes a small reserve for LMDB's list of free pages. */
     uint64_t allocated_bytes;
     /* The upper limit for `allocated_bytes`, which follows from the size of LMDB's map. */

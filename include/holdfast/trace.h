@@ -53,8 +53,8 @@ struct trace_span {
 struct tracer;
 
 /* Starts a tracer that posts spans to `url`, such as http://localhost:4318/v1/traces.  `node` is
- * this node's name.  Of the requests that arrive without a trace context, `per_million` in a
- * million begin a new trace.  Returns NULL if the tracer's thread could not be created. */
+ * this node's name.  `per_million` is the sampling rate for requests that arrive without a trace
+ * context: 10000 traces 1 % of them.  Returns NULL if the tracer's thread could not be created. */
 struct tracer *tracer_new(const char *url, const char *node, uint32_t per_million);
 /* Tries for up to two seconds to send the remaining spans, and frees the tracer.  Does nothing if
  * `tracer` is NULL. */

@@ -34,15 +34,17 @@ struct verifier {
     bool (*proceed)(void *arg);
     void *arg;
 
-    /* The verifier reads `info` and the fields up to `cluster_version` from the state's `meta`
-     * table.  That table lacks info.size, info.checksum and info.space, which describe a snapshot
-     * or a backup.  Those three are set only when a snapshot or a backup is verified. */
+    /* ---- What the state records about itself, mostly in its `meta` table */
+
+    /* `info.size`, `info.checksum` and `info.space` are set only for a snapshot or a backup. */
     struct snapshot_info info;
     /* `cluster` is the id of the cluster that the state belongs to.  `origin` is the id of the
      * original cluster, before any restores or recoveries, or 0 if that is unknown. */
     uint64_t cluster, origin;
     bool has_digest, has_cluster;
     char format[META_TEXT_MAX], cluster_version[META_TEXT_MAX];
+
+    /* ---- The outcome of the verification */
 
     /* The totals that the verifier has computed from the rows. */
     uint64_t keys, damaged_rows, digest;

@@ -400,13 +400,13 @@ uint64_t admission_address_key(const struct admission *admission, const char *ad
     return client_hash_of(admission, CREDENTIAL_NONE, ip, 8);
 }
 
-/* Returns the key under which `admission->verified` remembers a valid token.  The hash covers both
- * the token's id and the digest of its secret, so only the exact token matches.  If it covered only
- * the id, an attacker could send that id with a wrong secret, and use up the real token's rate
- * limit. */
+/* Returns the key under which `admission->verified` remembers a valid token.  A request that
+ * matches a remembered token counts against that token's rate limit. */
 static uint64_t hash_of_token(const struct admission *admission,
                               const struct credential *credential)
 {
+    /* Hash the secret's digest as well as the id.  Otherwise an attacker could send the id with a
+     * wrong secret, and use up the real token's rate limit. */
     unsigned char bytes[sizeof credential->id + AUTH_DIGEST_SIZE];
     memcpy(mempcpy(bytes, &credential->id, sizeof credential->id), credential->digest,
            AUTH_DIGEST_SIZE);
@@ -429,8 +429,6 @@ static bool was_verified(const struct admission *admission, const struct credent
     return recent_keys_get(&admission->verified, hash_of_token(admission, credential)) != 0;
 }
 
-/* A token is identified by its id, not by the secret or cookie that the client has sent.  A token
- * and all browser cookies made from it therefore share one rate limit. */
 uint64_t admission_client_key(const struct admission *admission,
                               const struct credential *credential, uint64_t address_key)
 {
@@ -441,6 +439,8 @@ uint64_t admission_client_key(const struct admission *admission,
                               strlen(credential->name));
     if (credential->kind != CREDENTIAL_TOKEN || !was_verified(admission, credential))
         return address_key;
+    /* Hash the token's id, not the secret or cookie that the client has sent, so that a token
+     * and all browser cookies made from it share one rate limit. */
     return client_hash_of(admission, CREDENTIAL_TOKEN, &credential->id, sizeof credential->id);
 }
 
@@ -494,11 +494,12 @@ bool admission_has_failures(const struct admission *admission, uint64_t now_ms)
 
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms)
 {
-    /* Requests skip the lockout check from `lockouts_end_ms` on, so every lockout must have ended
-     * by then.  A lockout normally ends within AUTH_FAILURES_PERIOD_MS of the last failure.
-     * Concurrent failures on several threads can exceed the limit and lengthen the lockout, so
-     * allow twice that time. */
-    atomic_store_explicit(&admission->lockouts_end_ms, now_ms + 2 * AUTH_FAILURES_PERIOD_MS,
+    /* An address that reaches the limit on failures is locked out for at most one period.
+     * Concurrent requests can overshoot the limit, and each extra failure prolongs the lockout.
+     * The factor 2 is a margin for that case. */
+    uint64_t lockout_max_ms = 2 * AUTH_FAILURES_PERIOD_MS;
+    /* Requests are checked for a lockout only until `lockouts_end_ms`, so extend that time. */
+    atomic_store_explicit(&admission->lockouts_end_ms, now_ms + lockout_max_ms,
                           memory_order_relaxed);
     rate_limiter_charge(admission->failures, admission_address_key(admission, address), 1, now_ms);
 }

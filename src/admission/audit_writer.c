@@ -39,7 +39,7 @@ struct audit {
     /* True if a failed write left half a line in the file.  The next write must then begin with a
      * line feed. */
     bool torn;
-    bool reopen_failed; /* True if the last attempt to reopen the file failed. */
+    bool reopen_failed;
     uint64_t logged_ms;
 };
 

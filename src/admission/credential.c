@@ -1,12 +1,12 @@
 /* credential.c - parses the Authorization header, creates the cluster's tokens, and checks
  * passwords.
  *
- * A token has the form hf_ID_SECRET.  The node uses ID to find the token in the replicated state,
- * which stores only the SHA-256 of SECRET.  SECRET is 32 random bytes and cannot be guessed, so it
- * needs neither a salt nor a slow hash.
+ * There are two kinds of token.  An ordinary token has the form hf_ID_SECRET.  The node uses ID to
+ * find the token in the replicated state, which stores only the SHA-256 of SECRET.  SECRET is 32
+ * random bytes and cannot be guessed, so it needs neither a salt nor a slow hash.
  *
- * A user logs in with a password, and gets a temporary login token.  The password is hashed with
- * scrypt, and the hash serves as the private key that signs the login token. */
+ * A login token is a temporary token that a user gets in exchange for a password.  It contains an
+ * Ed25519 signature instead of a random secret (see "login tokens" below). */
 #include "credential.h"
 
 #include <holdfast/base64.h>
@@ -56,10 +56,10 @@ static bool read_id(const char *text, uint64_t *id)
            text_read_id(slice_of(text + PREFIX_SIZE, ID_SIZE), id);
 }
 
-bool credential_is_token(struct slice secret, struct credential *out)
+bool credential_is_token(struct slice token, struct credential *out)
 {
-    const char *text = secret.data;
-    if (secret.size != TOKEN_TEXT_SIZE || !read_id(text, &out->id))
+    const char *text = token.data;
+    if (token.size != TOKEN_TEXT_SIZE || !read_id(text, &out->id))
         return false;
     for (const char *c = text + SECRET_AT; c < text + TOKEN_TEXT_SIZE; c++)
         if (!(isascii(*c) && isalnum(*c)) && *c != '-' && *c != '_')
@@ -102,16 +102,16 @@ void token_make(struct auth_token *token, char text[TOKEN_TEXT_SIZE + 1])
  *
  * A login token proves that a node saw the user's password at a certain time.
  *
- * The password's hash is used as an Ed25519 private key, and the cluster stores the digest of the
- * public key.  A login token has the form hf_ID_REST.  REST contains the public key, the time of
- * the login, and a signature of the user's id and that time.
+ * The password's scrypt hash is used as an Ed25519 private key, and the cluster stores the digest
+ * of the public key.  A login token has the form hf_ID_REST.  REST contains the public key, the
+ * time of the login, and a signature of the user's id and that time.
  *
  * So any node can verify a login token, and a login writes nothing to the cluster.  Neither an old
  * token nor a backup contains the private key, so neither is enough to make a new token. */
 
 enum { LOGIN_KEY_SIZE = 32, MESSAGE_SIZE = 16 };
 
-/* The part of a login token that follows "hf_ID_", where it is encoded in base64. */
+/* A login token is "hf_ID_" followed by the base64 encoding of this struct. */
 struct login_fields {
     unsigned char public_key[LOGIN_KEY_SIZE];
     unsigned char issued_ms[8];

@@ -23,9 +23,9 @@ struct authorization {
  * NAME:SECRET in base64.  For anything else, returns false with a message in `why`. */
 bool credential_read(const char *authorization, struct authorization *out, char *why);
 
-/* Returns true if `secret` has the form of an ordinary token of the cluster, hf_ID_SECRET, and then
- * fills in out->id and out->digest.  It does not check whether the token exists. */
-bool credential_is_token(struct slice secret, struct credential *out);
+/* Returns true if `token` has the form "hf_<id>_<random secret>", and then fills in out->id and
+ * out->digest.  It does not check whether the token exists. */
+bool credential_is_token(struct slice token, struct credential *out);
 void credential_digest(struct slice secret, unsigned char out[AUTH_DIGEST_SIZE]);
 
 /* Returns true if `text` has the form of a login token, and then fills in out->id, out->digest and

@@ -1,9 +1,9 @@
 /* rate_limiter.h - limits the rate of each client, using a table of fixed size.  The caller decides
  * what is counted, such as requests or bytes.
  *
- * For example, with a limit of 10 requests per 1000 ms, an idle client may send 10 at once.  Its
- * allowance is then 0, and grows back by 0.01 requests per millisecond.  Any allowance above 0
- * admits a whole request, so the 11th may follow a millisecond later.  From then on, one request is
+ * Each client has an allowance, which refills at a steady rate.  A request is admitted whenever the
+ * allowance is above 0, even if its cost makes the allowance negative.  For example, with a limit
+ * of 10 requests per second, an idle client may send 10 at once.  In the long run, one request is
  * admitted every 100 ms. */
 #ifndef ADMISSION_RATE_LIMITER_H
 #define ADMISSION_RATE_LIMITER_H
@@ -27,9 +27,9 @@ bool rate_limiter_is_enabled(const struct rate_limiter *limiter);
 /* Returns how many milliseconds the client must wait, or 0 if its request may proceed.  The request
  * is not counted until the caller calls rate_limiter_charge. */
 uint64_t rate_limiter_wait_ms(struct rate_limiter *limiter, uint64_t client_key, uint64_t now_ms);
-/* Like rate_limiter_wait_ms, but first subtracts `units` from the client's usage.  Use it to
- * recheck a request that was already charged `units`, so that the request does not count against
- * itself. */
+/* Like rate_limiter_wait_ms, for a request that has already been charged `units`.  Those units are
+ * ignored in the computation, so that the request does not count against itself.  The client's
+ * recorded usage does not change. */
 uint64_t rate_limiter_recheck_wait_ms(struct rate_limiter *limiter, uint64_t client_key,
                                       uint64_t units, uint64_t now_ms);
 void rate_limiter_charge(struct rate_limiter *limiter, uint64_t client_key, uint64_t units,

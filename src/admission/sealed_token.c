@@ -5,11 +5,6 @@
  * that digest.  So the nodes need no further state and no shared secret.  The cookie works on every
  * node and across restarts, for exactly as long as the token does.
  *
- * For a user with a password, the digest alone would not be a safe key.  Each login gives the user
- * a new token, but all these tokens have the same digest (credential.c).  Someone who found an
- * expired token could compute that digest, and decrypt the user's current cookie.  So the
- * encryption key also depends on the password's salt, which no token contains.
- *
  * Someone who steals the cookie lacks the key, and cannot decrypt the token.  Someone who steals a
  * backup has the key, but cannot forge a cookie, because the node still verifies the token inside
  * it.
@@ -44,6 +39,9 @@ static void derive_key(struct seal seal, unsigned char key[AUTH_DIGEST_SIZE])
     SHA256_Init(&sha256);
     SHA256_Update(&sha256, purpose, sizeof purpose);
     SHA256_Update(&sha256, seal.digest, AUTH_DIGEST_SIZE);
+    /* Anyone who has an old login token of the user, even an expired one, can compute
+     * seal.digest.  So mix in the password's salt, which no token reveals.  Otherwise the old
+     * token would suffice to decrypt the user's current cookie. */
     SHA256_Update(&sha256, seal.salt, AUTH_SALT_SIZE);
     SHA256_Final(key, &sha256);
 }

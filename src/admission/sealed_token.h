@@ -1,6 +1,7 @@
-/* sealed_token.h - encrypts ("seals") a token for use in a cookie, and decrypts it again.  The
- * encryption key is derived from two values that every node stores for the token: its digest and
- * its salt. */
+/* sealed_token.h - encrypts ("seals") a token for use in a cookie, and decrypts it again.
+ *
+ * The token's id stays unencrypted in the cookie.  A node uses the id to look up the digest and
+ * salt that it stores for the token, and derives the decryption key from them. */
 #ifndef ADMISSION_SEALED_TOKEN_H
 #define ADMISSION_SEALED_TOKEN_H
 
@@ -13,13 +14,13 @@
  * token, so any node can derive the key and decrypt the cookie. */
 struct seal {
     const unsigned char *digest; /* Points to the token's digest, of AUTH_DIGEST_SIZE bytes. */
-    /* Points to the AUTH_SALT_SIZE bytes of the password's salt.  They are all zero for a token
-     * without a password. */
+    /* Points to AUTH_SALT_SIZE bytes.  If a user got the token by logging in with a password, they
+     * are the salt of that password.  Otherwise they are all zero. */
     const unsigned char *salt;
 };
 
-/* Encrypts `token`, and returns a new blob that also holds `id` in unencrypted form.  Pass the id 0
- * for a root token.  Returns NULL if OpenSSL fails. */
+/* Returns a new blob with `id` in the clear and `token` encrypted, or NULL if OpenSSL fails.  Pass
+ * 0 as `id` for a root token (an administrator's token from the node's token file). */
 struct blob *sealed_token_new(uint64_t id, struct seal seal, struct slice token);
 /* Reads the token id from an encrypted token.  The id is not encrypted, so no key is needed.
  * Returns false if `sealed` is too short or too long to be an encrypted token. */

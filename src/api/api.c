@@ -115,10 +115,8 @@ bool api_idle(struct api *api)
     uint64_t calls = 0;
     for (unsigned i = 0; i < api->n_workers; i++)
         calls += atomic_load_explicit(&api->workers[i].n_calls, memory_order_relaxed);
-    /* budget_victim returns the client with the most bytes in connection buffers.  If even that
-     * client has none, no response is still being sent. */
-    bool all_sent = budget_victim(&api->buffers).held == 0;
-    return calls == 0 && all_sent;
+    bool connection_buffers_are_empty = budget_victim(&api->buffers).held == 0;
+    return calls == 0 && connection_buffers_are_empty;
 }
 
 void api_detach(struct api *api)
@@ -128,7 +126,7 @@ void api_detach(struct api *api)
     for (unsigned i = 0; i < api->n_workers; i++)
         worker_join(&api->workers[i]);
     if (api->inbox.event != NULL)
-        /* Hand the node the requests that the stopped threads had still queued for it. */
+        /* Submit any requests that the worker threads queued before they stopped. */
         task_inbox_run(&api->inbox);
     api->detached = true;
 }

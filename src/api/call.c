@@ -211,27 +211,32 @@ static void record_token_validity(struct call *call)
         admission_renew_login(admission, &call->op.credential, call_wall_ms(call));
 }
 
-/* Sets `is_confirmed` if the completed request `op` has verified the client's token.  A long API
- * call, such as a stream, sends many requests to the node, and the later ones then skip that check.
- * So the stream continues even if its login token expires or the password changes.
- *
- * The flag is set only in these cases:
- *   - `op` has read the latest state.  A lagging node might accept an old password.
- *   - `op` is a watch.  Its local check is enough, because watches must be able to start during an
- *     election.
- *
- * A request that administers roles or tokens never sets the flag.  Otherwise a thief's running call
- * could overwrite the password with which an operator has just replaced the stolen one. */
+static bool saw_latest_state(const struct op *completed)
+{
+    if (!op_is_read(completed) && !op_is_write(completed))
+        return false;
+    /* A CONSISTENCY_AVAILABLE request is linearizable unless it falls back to the node's local
+     * state.  After such a fallback, `read.consistency` is no longer CONSISTENCY_AVAILABLE. */
+    return completed->read.consistency == CONSISTENCY_LINEARIZABLE ||
+           completed->read.consistency == CONSISTENCY_AVAILABLE;
+}
+
+/* Call when `op` has completed.  If the node has accepted the client's token, sets
+ * `is_confirmed`, so that the rest of the call skips verifying the token.  This deliberately
+ * lets a long stream outlive the login token or the password with which it began. */
 static void confirm_token(struct op *op)
 {
-    /* CONSISTENCY_AVAILABLE means "linearizable if there is a leader".  A node that falls back to
-     * its local state overwrites that value with a weaker level, so here it means linearizable. */
-    bool saw_latest =
-        (op_is_read(op) || op_is_write(op)) && (op->read.consistency == CONSISTENCY_LINEARIZABLE ||
-                                                op->read.consistency == CONSISTENCY_AVAILABLE);
-    bool has_verified = op->err == OK && op->need.identity && (saw_latest || op->type == OP_WATCH);
-    bool administers_auth = (op->need.areas & AREA_AUTH) != 0;
-    if (has_verified && !administers_auth)
+    bool token_was_accepted = op->err == OK && op->need.identity;
+    if (!token_was_accepted)
+        return;
+    /* Requests on roles or tokens must verify the token every time, so that changing a password
+     * locks out an attacker at once. */
+    if ((op->need.areas & AREA_AUTH) != 0)
+        return;
+    /* A node with stale state may have accepted a token that is no longer valid, so leave the
+     * token unconfirmed in that case.  A watch is exempt, because it must be able to start
+     * during an election. */
+    if (saw_latest_state(op) || op->type == OP_WATCH)
         op->credential.is_confirmed = true;
 }
 
@@ -249,16 +254,15 @@ static void record_overload(const struct op *op)
 static void on_returned(struct call *call)
 {
     call->submitted = false;
-    /* The call was ended while the node's result was on its way back to this thread.  call_end
-     * could not free the call at that time, so call it again now. */
     if (call->abandoned) {
+        /* An earlier call_end could not free `call`, because the node was still using it. */
         call_end(call);
         return;
     }
     call_release_op(call);
     record_overload(&call->op);
     /* The time that a client has asked to wait is not latency, and does not make a request slow. */
-    if (op_waits(&call->op))
+    if (op_waits_for_condition(&call->op))
         call->started_us += call->op.write.waited_us;
     call->has_node_status = true;
     if (call->idempotency_sent && op_write_result(&call->op) != NULL)
@@ -316,17 +320,12 @@ static void return_to_worker(struct call *call, void (*next)(struct call *))
     call_from_main(call, call->worker, next);
 }
 
-/* Submits the writes in the list `api->copying.ready` to the node.  A write fails instead if its
- * client has exceeded its limit on bytes per second.
- *
- * These are writes that copy stored values, such as reverts.  Their size is known only from their
- * result, so each rate-limited client runs one at a time.  A write enters the list when the same
- * client's previous write has ended.
- *
- * The node may complete a write inside node_submit, and the completion calls this function again.
- * `is_submitting` makes that inner call return at once. */
+/* Submits the writes in api->copying.ready.  These are writes that copy stored values, such as
+ * reverts, and each has waited for its client's previous one to finish. */
 static void submit_ready_copying_writes(struct api *api)
 {
+    /* Avoid recursion: node_submit may complete a write at once, and the completion callback runs
+     * this function again. */
     if (api->copying.is_submitting)
         return;
     api->copying.is_submitting = true;
@@ -336,11 +335,11 @@ static void submit_ready_copying_writes(struct api *api)
         uint64_t now_ms = call_now_ms(call);
         uint64_t wait_ms = admission_bytes_wait_ms(api->config.admission, call->client_key,
                                                    call->metered_bytes, now_ms);
-        if (wait_ms == 0 && now_ms < call->op.deadline_ms && !api->detached) {
-            /* Replace the client's timeout by the maximum.  Only the result of this write (a
-             * revert, for example) shows how many bytes count against the client's rate limit.
-             * With a very short timeout, a client could otherwise get the write applied without its
-             * bytes ever being counted. */
+        bool is_within_rate_limit = wait_ms == 0;
+        if (is_within_rate_limit && now_ms < call->op.deadline_ms && !api->detached) {
+            /* Only the write's result tells how many stored bytes it has copied, and the rate
+             * limit must count them.  A write that timed out would have no result, but might
+             * still be applied.  So replace the client's timeout with the maximum. */
             call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
             node_submit(api->node, &call->op);
         } else {
@@ -489,7 +488,8 @@ void call_write_when_ready(struct call *call, struct blob *program, void (*finis
     blob_unref(program);
     write->wait_until_ms = call_now_ms(call) + call->parameters.wait_ms;
     write->attempt_ms = call->parameters.timeout_ms;
-    /* Without this, a pop could take a job for a client that has just disconnected. */
+    /* Detect at once if the client disconnects during the wait.  Otherwise the write could remove
+     * an item from a queue, with no client left to receive the item. */
     http_request_notice_hang_up(call->http);
     call_submit_op(call, finish);
 }

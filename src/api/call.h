@@ -132,8 +132,8 @@ struct call {
     bool hung_up; /* True if the client is known to have closed its connection. */
     /* A copy of the node's status, taken when the node last completed this call's `op`. */
     struct node_status node_status;
-    bool has_node_status; /* True once `node_status` has been filled in. */
-    void *ctx;            /* The handler's own state.  call_end passes it to free(). */
+    bool has_node_status;
+    void *ctx; /* The handler's own state.  call_end passes it to free(). */
     /* If not NULL, call_end calls this hook to release whatever the handler's state owns, before it
      * frees `ctx` itself.  The hook may run on any thread. */
     void (*clear_ctx)(void *ctx);
@@ -153,11 +153,11 @@ struct call {
      * also serves anonymous clients (NEEDS_OPTIONAL). */
     bool is_anonymous;
     bool is_secure; /* True if the request arrived through TLS. */
-    /* The result of http_request_shared_connection, kept here because `http` becomes NULL. */
+    /* A number that identifies the HTTP/2 connection on which the request arrived, or 0 for
+     * HTTP/1. */
     uint32_t connection;
-    /* The flag --optional lets the node serve requests without TLS or without authentication, which
-     * it would otherwise refuse.  For example, element PROTECTION_TLS is true if this request came
-     * without TLS, and is served only because of --optional. */
+    /* For each protection (TLS, authentication), true if this request came without it and is served
+     * only because the server runs with --optional. */
     bool lacks_protection[PROTECTIONS];
     /* True for a watch whose response is a stream of server-sent events, as a browser's EventSource
      * expects. */
@@ -178,10 +178,9 @@ struct call {
     bool is_metered; /* True if the call's bytes count against its client's rate limit. */
     /* The size of the request's URL and body, as counted by the rate limit. */
     size_t metered_bytes;
-    /* Used only by a write that copies stored values, such as a revert.  A 100-byte revert request
-     * may write megabytes, and only its result shows how many.  Many reverts in parallel would all
-     * pass the client's limit on bytes per second before the first was counted.  So call.c queues
-     * such writes, and runs one at a time for each client. */
+    /* Used for a write that copies stored values, such as a revert.  The rate limit can count
+     * the copied bytes only after the write.  Parallel writes would all pass the limit before
+     * any was counted, so each client's writes of this kind are queued and run one at a time. */
     struct {
         bool must_queue;
         TAILQ_ENTRY(call) link;
@@ -194,8 +193,8 @@ struct call {
     /* A copy of the client's address for the audit log.  It is made when the response begins,
      * because the HTTP request is not available after that. */
     char address[HTTP_PEER_MAX];
-    /* A browser may authenticate its watch with a cookie that holds an encrypted token.  This is
-     * that token, or NULL.  op.credential points into it. */
+    /* The encrypted token from the cookie with which a browser authenticates its watch, or NULL.
+     * op.credential points to these bytes, which are still encrypted. */
     struct blob *sealed_token;
     /* The request's span for distributed tracing on this node.  All zeros if the request is not
      * traced. */
@@ -246,7 +245,7 @@ struct call *call_new(struct worker *worker, struct http_request *request);
  * The worker then no longer counts the call as unanswered. */
 struct http_request *call_take_request(struct call *call);
 /* Frees the call.  If the node is still working on call->op, the call is freed when the node has
- * finished, and `finish` does not run. */
+ * finished, and the op's completion callback does not run. */
 void call_end(struct call *call);
 /* Resets call->op, the call's reusable request to the node, and sets its type.  The previous result
  * in call->op is freed.  The handler then fills in the arguments. */
@@ -271,10 +270,9 @@ void call_catch_up_if_possible(struct call *call, void (*finish)(struct call *))
 /* Submits an encoded command as a write, and takes over the caller's reference to `command`.  One
  * call may submit several writes in turn. */
 void call_write(struct call *call, struct blob *command, void (*finish)(struct call *));
-/* Like call_write, but the node delays the encoded transaction `program` until its comparisons are
- * true, or until the queues that it pops from have keys (see "ready" in command_program.h).  When
- * the time in the request's ?wait= is up, the node applies `program` anyway.  `program` must not be
- * NULL. */
+/* Like call_write, but waits until the transaction `program` is ready: its comparisons are true, or
+ * the queues that it pops from are not empty (command_program.h).  After call->parameters.wait_ms,
+ * the node applies the transaction even if it is not ready.  `program` must not be NULL. */
 void call_write_when_ready(struct call *call, struct blob *program, void (*finish)(struct call *));
 void call_keepalive(struct call *call, uint64_t lease, void (*finish)(struct call *));
 void call_query_ttl(struct call *call, uint64_t lease, void (*finish)(struct call *));
@@ -288,8 +286,9 @@ void call_watch(struct call *call, struct watch_cursor *cursor, void (*finish)(s
 /* Reads all roles and tokens.  If `only_own` is set, reads only the client's own token and its
  * roles. */
 void call_read_auth(struct call *call, bool only_own, void (*finish)(struct call *));
-/* Like call_submit, but the node also copies its list of members into call->op.cluster.  That list
- * is stored in call->ctx, so the handler cannot use `ctx` for anything else. */
+/* Like call_submit, but also gets the node's list of members, in *call->op.cluster.  That struct is
+ * allocated here and stored in call->ctx, so it is freed with the call.  The handler must not set
+ * call->ctx. */
 void call_read_members(struct call *call, enum op_type type, void (*finish)(struct call *));
 /* call_member_change returns the membership change for the handler to fill in, and
  * call_submit_member_change submits the change.  Both need an earlier call_read_members, which
@@ -318,8 +317,8 @@ bool path_strip_suffix(struct slice *rest, const char *suffix);
  * own, both functions call `next` directly. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
-/* Returns the node's status as of the last completion of call->op.  If no status was recorded then,
- * or if call->op is in progress again, returns the worker's cached status (worker_node_status). */
+/* Returns the node's status, as it was when the node last completed call->op.  Returns
+ * worker_node_status() instead if call->op is in flight, or has never completed. */
 const struct node_status *call_node_status(struct call *call);
 /* Returns the worker's cached copy of the node's status, and starts a refresh of that cache.  On a
  * worker thread, the result can be slightly out of date, and its clocks can be much older

@@ -1,10 +1,9 @@
 /* client_budgets.c - sets the limits (budgets) on the resources that clients share, and counts how
  * much of each resource a call holds.  All HTTP workers use the same budgets.
  *
- * If one client filled the node's request queues, the node would refuse the requests of all
- * clients.  So the budgets for reads, writes and watches are smaller than those queues, and stop a
- * greedy client before the queues are full.  The rest of each queue is left for clients that use
- * very little, which are served even when the budget is exceeded (budget.h). */
+ * One greedy client must not be able to fill the node's request queues.  So the budgets for reads,
+ * writes and watches are smaller than those queues.  When a budget is used up, heavy users are
+ * refused, and light users get the remaining room in the queue (budget.h). */
 #include "client_budgets.h"
 
 #include <holdfast/admission.h>
@@ -81,8 +80,8 @@ bool call_reserve(struct call *call, enum api_budget which, uint64_t amount)
 
 void call_release(struct call *call, enum api_budget which, uint64_t amount)
 {
-    /* At shutdown, a call that the node is still working on may outlive its worker.  Such a call
-     * has already released everything, so return without touching `call->worker`. */
+    /* Do not touch `call->worker` if there is nothing to release.  At shutdown, call_end can get
+     * here with an `amount` of 0 after the worker has been freed. */
     if (amount == 0)
         return;
     call->reserved[which] -= amount;
@@ -114,7 +113,7 @@ bool call_reserve_op(struct call *call)
     enum api_budget which;
     if (!call->has_client)
         return true;
-    if (op->type == OP_WATCH || op_waits(op))
+    if (op->type == OP_WATCH || op_waits_for_condition(op))
         which = BUDGET_WATCHES;
     else if (op_is_write(op))
         which = BUDGET_WRITES;
@@ -126,14 +125,16 @@ bool call_reserve_op(struct call *call)
         return false;
     if (!reserve_or_record_overload(call, which, which == BUDGET_WRITES ? cost_of_write(call) : 1))
         return false;
-    /* A write that waits keeps its command in memory for minutes. */
-    return !op_waits(op) ||
-           reserve_or_record_overload(call, BUDGET_MEMORY, op->write.command->size);
+    if (!op_waits_for_condition(op))
+        return true;
+    /* A write can wait for minutes until its condition is true.  Its command stays in memory all
+     * that time, so charge the command to the memory budget. */
+    return reserve_or_record_overload(call, BUDGET_MEMORY, op->write.command->size);
 }
 
 void call_release_op(struct call *call)
 {
-    if (op_waits(&call->op))
+    if (op_waits_for_condition(&call->op))
         call_release(call, BUDGET_MEMORY, call->reserved[BUDGET_MEMORY]);
     call_release(call, BUDGET_READS, call->reserved[BUDGET_READS]);
     call_release(call, BUDGET_WATCHES, call->reserved[BUDGET_WATCHES]);

@@ -7,10 +7,9 @@
 #include "call.h"
 #include "http_worker.h"
 
-/* When all clients together exceed the limit on memory or on watches, a timer ends some calls of
- * the client that uses the most (evict_calls.c).  This is the timer's delay and interval.  An ended
- * call releases its watches a little later, so checking again at once would end more calls than
- * necessary. */
+/* The time between two rounds of eviction, and before the first (evict_calls.c).  An evicted call
+ * takes a moment to release what it holds.  Without the delay, the next round would evict more
+ * calls than necessary. */
 enum { EVICTION_DELAY_MS = 250 };
 
 void budgets_init(struct api *api);
@@ -19,9 +18,9 @@ void budgets_init(struct api *api);
  * caller's identity once that is verified, and the caller's network address until then.  Any
  * amounts that the call already holds are moved to this client. */
 void call_set_client(struct call *call);
-/* Adds `amount` to what the call's client is using of the budget `which`.  Returns false if the
- * client now uses more than its share; the caller must then refuse the request.  Even in that case
- * the amount stays counted, until call_release or the end of the call. */
+/* Reserves `amount` of the budget `which` for the call's client.  Returns false if the client is
+ * now over its share; the caller must then refuse the request.  In both cases the amount stays
+ * reserved until call_release or the end of the call. */
 bool call_reserve(struct call *call, enum api_budget which, uint64_t amount);
 void call_release(struct call *call, enum api_budget which, uint64_t amount);
 /* Counts `call->op` against the client's limit on pending reads, writes or watches, until

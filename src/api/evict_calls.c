@@ -25,20 +25,20 @@ static bool is_etcd_stream(const struct call *call)
     return call->rpc != NULL && call->stop != NULL;
 }
 
-/* Returns true if the call belongs to `client`, and ending it would free some of the budget `which`
- * (memory or watches).
- *
- * An etcd Watch stream needs a special test.  Each of its watches runs in a child call, so the
- * stream's own count for BUDGET_WATCHES does not include them.  But each watch does reserve memory
- * in the stream's call.  So for a stream, test BUDGET_MEMORY whatever `which` is. */
+/* Returns true if the call belongs to `client`, and ending it may free some of the budget `which`
+ * (memory or watches). */
 static bool can_free(const struct call *call, enum api_budget which, uint64_t client)
 {
     if (call->client_key != client || call->is_evicted)
         return false;
+    /* Test the memory even if `which` is BUDGET_WATCHES.  That finds every etcd stream that has
+     * watches, because such a stream always has memory reserved.  It may also find streams without
+     * watches. */
     if (is_etcd_stream(call))
         return call->reserved[BUDGET_MEMORY] > 0;
     const struct op *op = &call->op;
-    return call->reserved[which] > 0 && (op->type == OP_WATCH || op_is_read(op) || op_waits(op));
+    return call->reserved[which] > 0 &&
+           (op->type == OP_WATCH || op_is_read(op) || op_waits_for_condition(op));
 }
 
 /* Makes the call end soon.  The call is not freed yet, so it is safe to use this function while

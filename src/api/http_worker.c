@@ -52,10 +52,7 @@ void api_handle(void *api, struct http_request *request)
 
 /* The HTTP server calls this to cancel a waiting request.  Either the client has hung up, or the
  * server is at its connection limit and needs the connection for other clients.  Returns true if
- * the request is being cancelled:
- *   - Reads, watches and writes that wait for a condition (?wait=): for either reason.
- *   - Other writes: only if the connection is needed.
- *   - Opening a backup and defragmenting: only after a hang-up. */
+ * the request will be cancelled, or false if it keeps running. */
 static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_reason why)
 {
     struct call *call = http_request_user(request);
@@ -64,7 +61,7 @@ static bool on_cancel(void *arg, struct http_request *request, enum http_cancel_
     const struct op *op = &call->op;
     bool may_end;
     if (op_is_write(op))
-        may_end = why == HTTP_CONNECTION_NEEDED || op_waits(op);
+        may_end = why == HTTP_CONNECTION_NEEDED || op_waits_for_condition(op);
     else if (op->type == OP_BACKUP_OPEN || op->type == OP_DEFRAG)
         may_end = call->hung_up;
     else

@@ -35,19 +35,21 @@ enum route_class { CLASS_READ, CLASS_WRITE, CLASS_LIST, CLASS_BATCH, CLASS_OTHER
 
 enum { ROUTES_MAX = 64, STATUS_SLOTS = 24 };
 
-/* A worker counts its responses by HTTP status, in an array with one struct route_counts for each
- * REST route.  The array has two more rows after those of the routes: ROW_NONE for requests that
- * match no route, and ROW_ETCD for all of etcd's API. */
+/* A worker counts its responses in an array of struct route_counts.  Each REST route has one row,
+ * and two more rows follow:
+ *   n_routes + ROW_NONE   requests that match no route
+ *   n_routes + ROW_ETCD   all of etcd's API */
 enum { ROW_NONE, ROW_ETCD, OTHER_ROWS };
 struct route_counts {
     uint64_t by_status[STATUS_SLOTS];
 };
 
-/* The metrics of one method of etcd's API, whether it was called by gRPC or through the JSON
- * gateway.  `handled` counts the completed calls by gRPC status code. */
 enum { METHODS_MAX = 64, GRPC_CODES = 17 };
+
+/* The metrics of one method of etcd's API.  They include calls through the JSON gateway. */
 struct method_counts {
-    uint64_t started, handled[GRPC_CODES];
+    uint64_t started;
+    uint64_t handled[GRPC_CODES]; /* The completed calls, indexed by gRPC status code. */
     struct histogram latency;
 };
 
@@ -152,10 +154,9 @@ struct api {
     struct budget budgets[API_BUDGETS];
     /* The budget for the request and response buffers of all workers' connections. */
     struct budget buffers;
-    /* The queue of writes that copy stored values, such as reverts (call.c).  Only the result of
-     * such a write shows how many bytes it wrote.  If a client sent many at once, all would pass
-     * its limit on bytes per second before the first was counted.  So a client with that limit runs
-     * them one at a time. */
+    /* The queue of writes that copy stored values, such as reverts (call.c).  The bytes that such a
+     * write copies can be charged to the client only once it has run.  So if a client has a limit
+     * on bytes per second, the server runs that client's copying writes one at a time. */
     struct {
         /* All queued writes, in order of arrival.  A write may run only if no earlier write of the
          * same client is in this list. */

@@ -24,11 +24,7 @@ static struct slice header(const struct call *call, const char *name)
 }
 
 /* Returns a checksum of everything that decides what the request does.  Parameters that a retry may
- * change, such as the timeout, are left out.
- *
- * The upper 16 bits depend only on the route.  Otherwise an attacker could craft a POST /leases
- * with the same checksum and idempotency key as an earlier PUT /kv.  The lease handler would then
- * receive the stored result of the PUT. */
+ * change, such as the timeout, are left out. */
 static uint64_t fingerprint(const struct call *call)
 {
     const uint64_t ignored = PARAMS_FORWARDED | PARAM_IDEMPOTENCY | PARAM_WAIT;
@@ -37,6 +33,9 @@ static uint64_t fingerprint(const struct call *call)
     sum = checksum(sum, header(call, "If-Match"));
     sum = checksum(sum, header(call, "If-None-Match"));
     sum = checksum(sum, http_request_body(call->http));
+    /* The checksum is not cryptographic, so an attacker can make two requests collide.  Reserve
+     * some bits for the route alone, so that a handler never gets a result that was stored for
+     * another route. */
     enum { ROUTE_BITS = 16 };
     uint64_t route_sum = checksum(call->route->methods, slice_text(call->route->path));
     return route_sum << (64 - ROUTE_BITS) | sum >> ROUTE_BITS;

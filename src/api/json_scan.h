@@ -56,7 +56,7 @@ static inline bool json_scan_at_end(struct json_scan *s)
     return s->at == s->end;
 }
 
-/* Consumes `c` and returns true if it is the next byte after any white space. */
+/* Skips white space.  If the next byte is `c`, consumes that byte and returns true. */
 static inline bool json_scan_char(struct json_scan *s, char c)
 {
     if (json_scan_at_end(s) || *s->at != c)

@@ -87,20 +87,25 @@ static bool finish_if_interrupted(struct call *call)
 
 /* ---- Reading the queue */
 
-/* Returns true if a listed key belongs to a client that holds or waits for this lock.  Such a key
- * has the form NAME/LEASE.  Every listed key ends in the id of an existing lease, but two kinds of
- * key do not count:
- *   - NAME/x/LEASE belongs to another lock, NAME/x.
- *   - "users/1" may be ordinary data, although a lease 1 happens to exist.  So a key with a short
- *     id (up to 32 bits) counts only if it is attached to that lease. */
-static bool is_candidate(const struct lock_waiter *waiter, const struct kv_item *item)
+/* Returns true if `item` is an entry in the queue of the waiter's lock.
+ *
+ * For the lock "jobs", the key must look like "jobs/ID" or "jobs/.../ID", where ID is the id of an
+ * existing lease.  The caller has checked that. */
+static bool is_queue_entry(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
+    /* NAME/x/LEASE belongs to another lock, NAME/x. */
     bool is_nested =
         memchr((const char *)item->key.data + skip, '/', item->key.size - skip) != NULL;
     if (is_nested)
         return false;
-    return item->lease == lock_key_lease(item->key) || lock_key_is_unambiguous(item->key);
+    uint64_t lease_in_name = lock_key_lease(item->key);
+    if (item->lease == lease_in_name)
+        return true;
+    /* The key is not attached to the lease in its name.  It is either a queue entry that someone
+     * has overwritten, or ordinary data such as "users/1".  Count it as a queue entry only if the
+     * number in its name is large, like a lease id that the server generates. */
+    return lock_key_is_unambiguous(item->key);
 }
 
 static void on_listed(struct call *call)
@@ -109,7 +114,7 @@ static void on_listed(struct call *call)
     const struct list_result *page = &call->op.list.page;
     struct kv_item item;
     for (size_t at = 0; call->op.err == OK && kv_page_next(&page->items, &at, &item);)
-        if (waiter->counts_all_keys || is_candidate(waiter, &item))
+        if (waiter->uses_etcd_api || is_queue_entry(waiter, &item))
             waiter->visit(waiter, &item);
     if (call->op.err == OK && page->more) {
         op_next_page(&call->op);
@@ -124,7 +129,7 @@ void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, cons
 {
     struct lock_waiter *waiter = call->ctx;
     struct list_query all = { .prefix = waiter->prefix, .limit = PAGE_KEYS_MAX, .keys_only = true };
-    all.locks_only = !waiter->counts_all_keys;
+    all.locks_only = !waiter->uses_etcd_api;
     waiter->visit = visit;
     waiter->scanned = finish;
     call_list(call, &all, 0, on_listed);
@@ -150,10 +155,9 @@ static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relat
                            .number = number };
 }
 
-/* Encodes a transaction that applies `op` only if the waiter cannot hold the lock yet.  This is the
- * variant for a lock that several clients may hold at once (`limit` > 1).  The transaction checks
- * that the `limit` keys in `waiter->ahead` still exist, with the same create revisions and leases.
- * While they do, the lock has no free slot for the waiter. */
+/* Implements encode_if_waiting for a semaphore.  The transaction applies `op` only if all keys in
+ * `waiter->ahead` still exist, with the same create revisions and leases.  Those keys are enough to
+ * fill the semaphore, so while they exist, the waiter cannot be a holder. */
 static struct blob *encode_if_all_ahead(const struct lock_waiter *waiter, struct kv_op op)
 {
     size_t key_size_max = waiter->name.size + LOCK_KEY_SUFFIX_MAX + 1;
@@ -175,13 +179,12 @@ static struct blob *encode_if_all_ahead(const struct lock_waiter *waiter, struct
     return command;
 }
 
-/* Encodes a transaction that applies `op` only if the waiter is certainly still waiting, and so
- * cannot hold the lock.  That is certain if the key just ahead of the waiter in the queue (its
- * predecessor) still exists, with the same create revision and lease. */
+/* Encodes a transaction that applies `op` only if the waiter has not got the lock yet. */
 static struct blob *encode_if_waiting(const struct lock_waiter *waiter, struct kv_op op)
 {
     if (waiter->limit > 1)
         return encode_if_all_ahead(waiter, op);
+    /* The waiter cannot have the lock while its predecessor's key is still in the queue. */
     struct slice key = slice_of(waiter->predecessor->data, waiter->predecessor->size - 1);
     const struct kv_op ops[] = {
         guard(key, ASPECT_CREATE_REVISION, RELATION_EQ, waiter->predecessor_position),
@@ -215,9 +218,8 @@ void lock_queue_clean_up(struct call *call, struct blob *command)
     call_submit_op(cleanup, call_end);
 }
 
-/* Returns true if the waiter knows of enough keys ahead of its own in the queue to keep it from
- * holding the lock.  That takes `limit` keys for a semaphore, and one key for a plain lock.
- * encode_if_waiting builds its conditions from those keys. */
+/* Returns true if the waiter knows of at least `limit` keys that are ahead of its own key in the
+ * lock's queue.  `limit` is the number of clients that may hold the lock at once. */
 static bool knows_keys_ahead(const struct lock_waiter *waiter)
 {
     return waiter->limit > 1 ? waiter->n_ahead >= waiter->limit : waiter->predecessor != NULL;
@@ -228,44 +230,49 @@ void lock_queue_abandon(struct call *call)
     const struct lock_waiter *waiter = call->ctx;
     if (waiter->position == 0)
         return;
+    /* The condition keeps the key if a later retry has written it again. */
     struct kv_op dequeue = { KV_DELETE, .key = waiter->key, .condition = CONDITION_REVISION,
                              .revision = waiter->written_revision };
-    struct kv_op is_first =
-        guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
-    is_first.scope = SCOPE_PREFIX;
-    const struct kv_op unless_first[] = { is_first, dequeue };
-    /* A client's lock request and its retries all write the same key.  Deleting the key while
-     * another attempt holds the lock would release the lock without the client's knowledge.
-     *
-     * The delete is safe if this call created the key (`position` is the key's create revision) and
-     * no retry has written it since.  The revision condition of `dequeue` checks the latter. */
-    if (waiter->written_revision == waiter->position)
+    bool has_created_key = waiter->written_revision == waiter->position;
+    if (has_created_key) {
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
-    else if (waiter->counts_all_keys)
+        return;
+    }
+    /* An earlier attempt of this request created the waiter's key, and may have told the client
+     * that it holds the lock.  Deleting the key would then release the lock without the client's
+     * knowledge.  So make the delete conditional on an older key still being in the queue, which
+     * proves that the client never got the lock. */
+    if (waiter->uses_etcd_api) {
+        struct kv_op is_first =
+            guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
+        is_first.scope = SCOPE_PREFIX;
+        const struct kv_op unless_first[] = { is_first, dequeue };
         lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
-    /* An earlier attempt of this request wrote the same key, and may have answered that the client
-     * holds the lock.  So delete the key only if the key ahead of it in the queue still exists,
-     * which proves that the client is still waiting.
-     *
-     * That proof fails if the key ahead was detached from its lease (`needs_polling`), because such
-     * a key stays after its owner has lost the lock.  In that case delete nothing.  The waiter's
-     * key disappears when its lease expires. */
-    else if (knows_keys_ahead(waiter) && !waiter->needs_polling)
-        lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
+        return;
+    }
+    /* With no proof that the client is still waiting, leave its key until its lease expires. */
+    if (!knows_keys_ahead(waiter))
+        return;
+    /* An earlier waiter's key is no proof if someone has overwritten it without its lease.  Such a
+     * key still exists after that waiter has left the queue. */
+    if (waiter->has_detached_key_ahead)
+        return;
+    lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
 }
 
 /* ---- Waiting for the predecessor */
 
-/* Returns true if the waiter may now hold the lock, judging by `changes`, which its watch has
- * reported.  The waiter must then list the lock's queue again to find out. */
+/* Returns true if the waiter's turn might have come, so that it must list the lock's queue again.
+ * `changes` are the changes that the waiter's watch has just reported. */
 static bool may_be_next(struct lock_waiter *waiter, const struct kv_page *changes)
 {
     struct kv_change change;
     if (waiter->limit == 1)
         return changes->size > 0;
     for (size_t at = 0; kv_page_next_change(changes, &at, &change);) {
-        /* A put to an existing key may have detached that key from its lease. */
-        if (!change.deleted && change.item.version > 1)
+        /* An overwrite can take a key out of the queue, by changing the key's lease. */
+        bool is_overwrite = !change.deleted && change.item.version > 1;
+        if (is_overwrite)
             return true;
         waiter->n_deleted += change.deleted;
     }
@@ -284,25 +291,23 @@ static void on_watched(struct call *call)
      * the request's start time. */
     call->started_us = call_now_us(call);
     if (may_be_next(waiter, &call->op.watch.changes) || call->op.err == ERR_COMPACTED ||
-        waiter->needs_polling)
+        waiter->has_detached_key_ahead)
         waiter->needs_scan = true;
-    /* If several clients may hold the lock at once (`limit` > 1), every change to the queue wakes
-     * every waiter.  A waiter normally renews its lease when it wakes, which would cause a flood of
-     * renewals.  So after a change that cannot have given it the lock, a waiter renews only if the
-     * renewal is due. */
     bool is_irrelevant_change = call->op.watch.changes.size > 0 && !waiter->needs_scan;
     if (waiter->ttl_ms == 0) {
         continue_waiting(call);
     } else if (is_irrelevant_change && time_to_renewal_ms(waiter, call_now_ms(call)) > 0) {
+        /* Do not renew the lease early.  Each change to a semaphore's queue wakes all of its
+         * waiters, so renewing at every wake-up would cause a flood of renewals. */
         call->parameters.timeout_ms = waiter->timeout_ms;
         continue_waiting(call);
     } else if (!finish_if_interrupted(call)) {
-        /* Give the lease renewal a long timeout, so that it can survive an election.  The renewal
-         * may run until `waiter->timeout_ms` after the lock request's deadline, but never for
-         * longer than the lease's time to live. */
         uint64_t now_ms = call_now_ms(call);
         uint64_t left_ms = saturating_sub(waiter->deadline_ms, now_ms);
-        call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, left_ms + waiter->timeout_ms);
+        uint64_t grace_ms = waiter->timeout_ms;
+        /* Give the lease renewal a long timeout, so that it can survive an election.  `grace_ms`
+         * lets a renewal finish even if it begins at the waiter's deadline. */
+        call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, left_ms + grace_ms);
         waiter->renewed_ms = now_ms;
         call_keepalive(call, waiter->lease, continue_waiting);
     }
@@ -326,7 +331,7 @@ static void continue_waiting(struct call *call)
         call_write(call, encode_if_waiting(waiter, dequeue), on_left);
     } else {
         uint64_t pause_ms = MIN(waiter->ttl_ms / RENEWALS_PER_TTL,
-                                waiter->needs_polling ? DETACHED_POLL_MS : UINT32_MAX);
+                                waiter->has_detached_key_ahead ? DETACHED_POLL_MS : UINT32_MAX);
         if (waiter->limit > 1)
             pause_ms = MIN(pause_ms, time_to_renewal_ms(waiter, now_ms));
         if (waiter->ttl_ms != 0)
@@ -337,7 +342,7 @@ static void continue_waiting(struct call *call)
 
 static bool is_detached(const struct lock_waiter *waiter, const struct kv_item *item)
 {
-    return !waiter->counts_all_keys && item->lease != lock_key_lease(item->key);
+    return !waiter->uses_etcd_api && item->lease != lock_key_lease(item->key);
 }
 
 static void set_predecessor(struct lock_waiter *waiter, const struct kv_item *item)
@@ -348,7 +353,7 @@ static void set_predecessor(struct lock_waiter *waiter, const struct kv_item *it
     waiter->predecessor->data[item->key.size] = '\0';
     waiter->predecessor_position = item->create_revision;
     waiter->predecessor_lease = item->lease;
-    waiter->needs_polling = is_detached(waiter, item);
+    waiter->has_detached_key_ahead = is_detached(waiter, item);
     waiter->watch.lower = slice_of(waiter->predecessor->data, item->key.size);
     waiter->watch.upper = blob_slice(waiter->predecessor);
 }
@@ -366,8 +371,8 @@ static void add_key_ahead(struct lock_waiter *waiter, const struct kv_item *item
     if (waiter->n_ahead < waiter->limit)
         waiter->ahead[waiter->n_ahead] =
             (struct key_ahead){ item->create_revision, lock_key_lease(item->key), item->lease };
-    waiter->needs_polling =
-        (waiter->n_ahead > 0 && waiter->needs_polling) || is_detached(waiter, item);
+    waiter->has_detached_key_ahead =
+        (waiter->n_ahead > 0 && waiter->has_detached_key_ahead) || is_detached(waiter, item);
     waiter->watch.lower = waiter->prefix;
     waiter->watch.upper = blob_slice(waiter->prefix_end);
 }
@@ -376,7 +381,7 @@ static void examine_key(struct lock_waiter *waiter, const struct kv_item *item)
 {
     uint64_t position = item->create_revision;
     if (position == waiter->position && slice_equal(item->key, waiter->key))
-        waiter->found_own_key = item->lease == waiter->lease || !waiter->counts_all_keys;
+        waiter->found_own_key = item->lease == waiter->lease || !waiter->uses_etcd_api;
     if (position >= waiter->position)
         return;
     if (waiter->limit > 1)
@@ -424,30 +429,25 @@ static void on_entered(struct call *call)
         find_predecessor(call);
 }
 
-/* Adds the waiter to the lock's queue, by writing a key that is named after the waiter's lease.
- *
- * In the REST API, the node chooses the lease id.  If the key exists already, an earlier attempt of
- * the same request wrote it.  The key is then overwritten, and keeps its place in the queue.
- *
- * In etcd's API (`counts_all_keys`), the client chooses the lease id, so an unrelated key may have
- * the same name.  The key is therefore written only if it is missing, or is already attached to the
- * waiter's lease.  Otherwise the wait ends with LOCK_REMOVED. */
 void lock_queue_enter(struct call *call, struct slice value)
 {
     struct lock_waiter *waiter = call->ctx;
     struct slice key = lock_queue_key(waiter, waiter->lease);
     waiter->key = key;
     waiter->renewed_ms = call_now_ms(call);
+    struct kv_op put = { KV_SET, .key = key, .lease = waiter->lease, .value = value };
     struct kv_op ops[] = { guard(key, ASPECT_EXISTS, RELATION_EQ, 1),
-                           guard(key, ASPECT_LEASE, RELATION_EQ, waiter->lease),
-                           { KV_SET, .key = key, .lease = waiter->lease, .value = value } };
-    /* A guard that fails skips the next operation.  With all three operations, that gives:
-     *   the key is missing          the lease guard is skipped, and the key is written
-     *   the key has our lease       the key is written
-     *   the key lacks our lease     the write is skipped */
+                           guard(key, ASPECT_LEASE, RELATION_EQ, waiter->lease), put };
+    /* The two guards mean: put the key, unless it already exists without `waiter->lease`.  A guard
+     * that fails skips the one operation after it. */
     ops[0].skip = ops[1].skip = 1;
-    if (waiter->counts_all_keys)
+    if (waiter->uses_etcd_api) {
+        /* The key's name contains a lease id that the client chose, so the name may already be in
+         * use for other data.  The guards keep us from overwriting that data. */
         call_write(call, command_encode_program(ops, 3), on_entered);
-    else
-        call_write(call, command_encode_program(&ops[2], 1), on_entered);
+    } else {
+        /* The key's name contains a lease id that the node chose, so only an earlier attempt of
+         * this request can have written the key.  No guards are needed. */
+        call_write(call, command_encode_program(&put, 1), on_entered);
+    }
 }

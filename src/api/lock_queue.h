@@ -54,13 +54,12 @@ enum lock_wait_result {
 
 struct lock_waiter {
     /* ---- Fields that the handler sets before it calls lock_queue_enter */
-    /* If true, the waiter waits for every older key under the lock's prefix, as etcd's clients
-     * expect.  If false, it waits only for the keys of other candidates (NAME/LEASE), and ignores
-     * unrelated keys under the prefix. */
-    bool counts_all_keys;
+    /* True for etcd's API, where every key that starts with "NAME/" is in the queue of the lock
+     * NAME.  False for REST, where only keys of the form "NAME/<lease id>" are in the queue. */
+    bool uses_etcd_api;
     /* How many clients may hold the lock at once: 1 by default, and at most LOCK_HOLDERS_MAX.  The
      * waiter gets the lock once fewer than this many keys are ahead of its own key in the queue.  A
-     * limit above 1 requires that `ttl_ms` is set and `counts_all_keys` is false. */
+     * limit above 1 requires that `ttl_ms` is set and `uses_etcd_api` is false. */
     uint32_t limit;
     uint64_t lease;
     /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
@@ -68,8 +67,8 @@ struct lock_waiter {
     uint64_t ttl_ms;
     /* The time at which the waiter gives up and leaves the queue.  Ignored if `ttl_ms` is 0. */
     uint64_t deadline_ms;
-    /* A grace period after `deadline_ms`, in which a renewal of the lease that is still in progress
-     * may finish.  Ignored if `ttl_ms` is 0. */
+    /* The timeout for a single request to the node, such as listing the lock's queue.  Ignored if
+     * `ttl_ms` is 0. */
     uint32_t timeout_ms;
     void (*done)(struct call *call, enum lock_wait_result result);
     /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
@@ -95,16 +94,17 @@ struct lock_waiter {
      * key.  `n_ahead` is the number of keys that it contained ahead of the waiter's. */
     bool found_own_key;
     uint64_t n_ahead;
-    /* Used only if the lock admits several holders (`limit` is above 1).  This array describes the
-     * keys ahead of the waiter's, but at most `limit` of them.  If the array is full, the waiter
-     * cannot get the lock as long as all these keys exist. */
+    /* For a semaphore (`limit` above 1): up to `limit` keys of clients that joined the queue before
+     * this waiter.  NULL for a plain lock. */
     struct key_ahead {
         uint64_t position;
-        uint64_t named_lease;    /* The lease in the key's name. */
-        uint64_t attached_lease; /* The lease to which the key is attached. */
+        /* The lease id in the key's name, such as 1f for "jobs/1f".  It equals `attached_lease`,
+         * unless someone has overwritten the key with another lease or with none. */
+        uint64_t named_lease;
+        uint64_t attached_lease;
     } *ahead;
-    /* With a `limit` above 1, the waiter watches all keys of the lock.  This is the exclusive upper
-     * bound of that range: "jobs0" for the prefix "jobs/". */
+    /* The exclusive end of the lock's key range: "jobs0" for the prefix "jobs/".  Set only for a
+     * semaphore, whose waiters watch that whole range. */
     struct blob *prefix_end;
     /* With a `limit` above 1, how many keys of the queue were deleted since the latest listing. */
     uint64_t n_deleted;
@@ -112,11 +112,10 @@ struct lock_waiter {
     /* True if the key just ahead of the waiter's in the lock's queue may have changed since the
      * queue was last listed. */
     bool needs_scan;
-    /* True if the waiter must list the lock's queue periodically, because watching is not enough.
-     * Normally a key ahead of the waiter's is deleted when its lease ends, and the watch reports
-     * the delete.  But a put without a lease may have detached that key from its lease.  The key
-     * then stays when the lease ends, although it no longer holds the lock. */
-    bool needs_polling;
+    /* True if someone has overwritten an earlier waiter's key without that waiter's lease.  When
+     * that lease ends, the earlier waiter leaves the queue, but its key is not deleted.  So no
+     * watch fires, and this waiter must poll the queue. */
+    bool has_detached_key_ahead;
     /* The key of the waiter just ahead in the lock's queue, followed by a NUL byte.  NULL if no
      * such waiter is known. */
     struct blob *predecessor;
@@ -134,9 +133,8 @@ struct slice lock_queue_key(struct lock_waiter *waiter, uint64_t lease);
  * calls `finish`, which must check call->op.err. */
 void lock_queue_scan(struct call *call, void (*visit)(struct lock_waiter *, const struct kv_item *),
                      void (*finish)(struct call *));
-/* Joins the lock's queue by writing the waiter's key with `value`, and waits until that key is
- * among the first `limit` in the queue.  Calls the waiter's `done` exactly once, however the wait
- * ends. */
+/* Adds the waiter (call->ctx) to the lock's queue, by writing its key with `value`.  Then waits for
+ * the lock.  Calls waiter->done exactly once, however the wait ends. */
 void lock_queue_enter(struct call *call, struct slice value);
 /* Removes the key that belongs to `lease` from the lock's queue, and then calls `finish`.  The
  * write is a transaction: "if the key exists, delete it".  If the key did not exist, the write's

@@ -25,7 +25,9 @@ struct reading {
     struct slice value;
     const struct parameter_defaults *defaults;
     struct parameters *out;
-    void *to; /* Points to the field of `out` that receives the value. */
+    /* Where the parser stores the value, such as &out->limit.  Each parser casts this pointer to
+     * the type that it produces. */
+    void *to;
     struct problem *problem;
     bool is_put;
 };
@@ -303,9 +305,8 @@ static bool check_combination(struct parameters *o, struct problem *problem)
                            "parameters \"ttl\" and \"lease\" cannot be combined");
     if ((o->given & PARAMS_PAST) == PARAMS_PAST)
         return problem_invalid(problem, "parameters \"at\" and \"revision\" cannot be combined");
-    /* A read with stale consistency may reach a node that has not applied the requested revision
-     * yet.  With ?at=REVISION, that node would reject the revision as lying in the future.  So
-     * treat the parameter like ?revision=, which makes the node wait for the revision. */
+    /* A stale read may reach a lagging node that has not applied revision N yet.  That node rejects
+     * ?at=N as a future revision, but waits for ?revision=N.  So turn ?at=N into ?revision=N. */
     if (o->at.kind == WHEN_REVISION && o->consistency == CONSISTENCY_STALE)
         o->revision = o->at.value;
     if (o->stored && (o->given & PARAM_AFTER) == 0)

@@ -51,7 +51,7 @@
 #define PARAM_MATCH (UINT64_C(1) << 32)
 #define PARAM_AFTER (UINT64_C(1) << 33)
 #define PARAM_STORED (UINT64_C(1) << 34)
-/* ?limit= on the routes of locks, where it is the number of holders and not the size of a page. */
+/* In a request to /locks, ?limit=N means that up to N clients may hold the lock at once. */
 #define PARAM_HOLDERS (UINT64_C(1) << 35)
 
 #define PARAMS_FORWARDED (PARAM_TIMEOUT | PARAM_REDIRECT)

@@ -337,8 +337,6 @@ static const char *const hints[ERR_COUNT] = {
     [ERR_INTERNAL] = "see the node's log",
 };
 
-/* Returns the error code that a client sees.  All codes from ERR_INTERNAL on are internal, and are
- * reported as ERR_INTERNAL. */
 static enum err public_err(enum err err)
 {
     return err >= ERR_INTERNAL ? ERR_INTERNAL : err;
@@ -494,9 +492,8 @@ void call_fail_err(struct call *call, enum err err, const char *message)
 enum { WHERE_SIZE = 40 };
 
 /* Records in `failure` which operation of a batch or transaction failed.  `index` is the
- * operation's index in `command`.  Also writes the start of the error message to `where`, such as
- * `"then", operation 2: `.  For a failed comparison no number is reported, because one comparison
- * in the client's JSON may have become several operations in the command. */
+ * operation's index in `command`.  Also writes a prefix for the error message to `where`, which
+ * names the failed operation. */
 static void find_operation(const struct call *call, const struct command *command, uint32_t index,
                            struct failure *failure, char where[WHERE_SIZE])
 {
@@ -504,6 +501,8 @@ static void find_operation(const struct call *call, const struct command *comman
      * jump over the "else" branch, and the "else" branch. */
     uint32_t else_index = call->is_txn ? call->n_if + call->n_then + 1 : command->n;
     failure->key = command->ops[index].key;
+    /* Report no operation number for a comparison, because one comparison in the client's JSON may
+     * have become several operations in `command`. */
     failure->has_operation = index >= call->n_if;
     failure->operation = index < else_index ? index - call->n_if : index - else_index;
     if (call->is_txn && index < call->n_if)

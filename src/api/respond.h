@@ -32,9 +32,9 @@ void call_reply_object(struct call *call, int status, struct json *out);
 struct http_stream *call_reply_stream(struct call *call, const char *content_type,
                                       const struct http_header *more, size_t n_more, uint64_t size,
                                       const struct http_stream_events *events);
-/* Returns "https://" or "http://", for a URL that points a client to any node of the cluster.
- * Assumes that all nodes accept the same scheme.  `secure` says whether the client's request used
- * TLS.  If TLS is optional, `secure` decides the scheme. */
+/* Returns the scheme for a node's URL in a response: "https://" if this node requires TLS, and
+ * "http://" if it has no TLS.  If TLS is optional, returns the scheme of the client's request,
+ * which used TLS if `secure` is true.  Assumes that all nodes accept the same scheme. */
 const char *api_url_scheme(const struct api *api, bool secure);
 /* Formats call->etag as the value of an ETag header in `out`, and returns `out`. */
 const char *call_etag(const struct call *call, char out[ETAG_TEXT_MAX]);
@@ -54,7 +54,10 @@ struct failure {
     /* If true, a write's condition failed, and `revision` is the key's current revision. */
     bool has_revision;
     uint64_t revision;
-    uint64_t ttl_ms; /* If not 0, an add was out of range, and its key expires after this time. */
+    /* The time until a counter's key expires, or 0 to omit it.  Set if an increment was refused
+     * because the counter would leave its bounds.  A client that uses the counter as a rate limiter
+     * learns from this when to try again. */
+    uint64_t ttl_ms;
     /* If `has_operation` is true, `operation` is the zero-based index of the failed operation in a
      * batch. */
     bool has_operation;
@@ -109,8 +112,9 @@ void reply_write_time(struct json *out, const char *name, uint64_t time_ms);
  * malformed request. */
 http_error_body_fn reply_error_body;
 
-/* A worker counts its responses per route, in the array worker->counts.  Returns the name under
- * which the metrics show entry `row` of that array: the route's label, "etcd" or "none". */
+/* Returns the metrics label for the response counters worker->counts[row].  Each REST route has its
+ * own row and label.  Two extra rows count requests to etcd's API ("etcd") and requests that match
+ * no route ("none"). */
 const char *reply_row_name(const struct api *api, size_t row);
 /* The HTTP statuses that the metrics count separately.  The last slot counts all other statuses. */
 extern const int reply_statuses[STATUS_SLOTS];

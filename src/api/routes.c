@@ -107,7 +107,7 @@ static const struct route table[] = {
           KEYS),
     ROUTE(HTTP_DELETE, "/locks/", true, "DELETE /locks/{lock}", WRITE,
           PARAM_TIMEOUT | PARAM_LEASE | PARAM_IDEMPOTENCY, lock_release, KEYS),
-    /* The routes that administer the cluster and this node. */
+    /* The routes that administer the cluster, this node, and the roles and tokens. */
     ROUTE(READ_METHODS, "/cluster/info", false, "GET /cluster/info", OTHER, PARAM_TIMEOUT,
           cluster_info, IDENTITY),
     ROUTE(READ_METHODS, "/cluster/members", false, "GET /cluster/members", OTHER, PARAM_TIMEOUT,
@@ -130,7 +130,6 @@ static const struct route table[] = {
     ROUTE(HTTP_POST, "/defrag", false, "POST /defrag", OTHER, PARAM_TIMEOUT | PARAM_CONSISTENCY,
           defrag_post, OPERATE),
     ROUTE(HTTP_POST, "/import", false, "POST /import", OTHER, PARAMS_WRITE, import_post, OPERATE),
-    /* The routes for roles and tokens. */
     ROUTE(READ_METHODS, "/auth/whoami", false, "GET /auth/whoami", OTHER, PARAMS_READ,
           tokens_whoami, IDENTITY),
     ROUTE(READ_METHODS, "/auth/roles", false, "GET /auth/roles", OTHER, PARAMS_READ, roles_list,
@@ -284,19 +283,20 @@ static const struct route *find_route(struct http_request *request, bool from_no
     return NULL;
 }
 
-/* The Host header is normally checked, to block requests from hostile web pages.  Returns true if
- * this request needs no such check, provided that it has no Origin header.  There are three cases:
- *   - The request calls an etcd method.  Those use POST, and browsers add Origin to every POST.
- *     So a request without Origin does not come from a web page.
- *   - The request is for a monitoring route, which shows no stored data.
- *   - The request needs a token, which a hostile page cannot supply. */
+/* Returns true if a hostile web page cannot abuse this request when it has no Origin header.  The
+ * check of the Host header can then be skipped. */
 static bool is_safe_without_origin(const struct call *call)
 {
     const struct route *route = call->route;
+    /* etcd's methods use POST, and browsers add Origin to every POST.  So an etcd call without
+     * Origin does not come from a web page. */
+    if (call->rpc != NULL)
+        return true;
+    /* Monitoring routes show no stored data. */
     bool is_monitoring =
         route != NULL && (route->needs == NEEDS_PROBE || route->needs == NEEDS_DISCOVERY ||
                           route->handle == health_get || route->handle == metrics_get);
-    if (call->rpc != NULL || is_monitoring)
+    if (is_monitoring)
         return true;
     /* The request is safe if it needs a token, because a hostile web page does not know the token.
      * No token is needed in three cases:

@@ -36,8 +36,8 @@ static struct slice end_of(const struct auth_permission *permission, unsigned ch
     return slice_of(buf, permission->key.size + 1);
 }
 
-/* Returns true if the key range `span` ends at or after `upper`, an exclusive bound.  An empty
- * `upper` means "no bound", which only a span without an end reaches. */
+/* Returns true if the exclusive upper bound of `span` is at least `upper`.  An empty slice as a
+ * bound stands for infinity. */
 static bool reaches(const struct auth_span *span, struct slice upper)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];

@@ -17,9 +17,8 @@
  * clients that use little, so that they are still served when others have used up the budget. */
 enum { ANONYMOUS_DIVISOR = 8, OVERDRAFT_DIVISOR = 3 };
 
-/* A client that uses the overdraft must leave some of it free for smaller clients: 1/4 of what the
- * client already holds.  For example, a client that holds 8 MiB must leave 2 MiB of the overdraft
- * unused. */
+/* A client that holds N may use the overdraft only if N / 4 of the overdraft then remains free for
+ * smaller clients.  For example, a client that holds 8 MiB must leave 2 MiB free. */
 enum { LEFT_FOR_OTHERS_DIVISOR = 4 };
 
 struct budget_holder {
@@ -73,24 +72,25 @@ void budget_init(struct budget *budget, uint64_t limit)
     *budget = (struct budget){ .limit = limit, .mutex = PTHREAD_MUTEX_INITIALIZER };
 }
 
-/* Returns true if a client that holds `held` may take `amount` more, even though the pool would
- * then exceed `limit`.  This keeps one large client from locking out the small ones.  A client
- * counts as small if `held` + `amount` is at most half of what the largest client holds. */
+/* Returns true if a client that holds `held` may take `amount` more, although the pool would then
+ * exceed `limit`.  Only small clients may do so, which keeps a large client from locking them
+ * out. */
 static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held, uint64_t amount)
 {
     uint64_t largest_held = held_by(RB_MAX(budget_amounts, &pool->amounts));
-    if (held + amount > largest_held / 2)
+    bool is_small_client = held + amount <= largest_held / 2;
+    if (!is_small_client)
         return false;
     pool->contested = true;
-    /* The largest client may be far above `limit` all by itself, because budget_add accepts any
-     * amount.  Counting all of its usage would deny every small client, so count at most `limit` of
-     * it. */
-    uint64_t used = pool->used - (largest_held > limit ? largest_held - limit : 0);
-    /* Small clients may push the usage above `limit`, by at most limit / OVERDRAFT_DIVISOR.  So
-     * that one of them cannot take all of this overdraft, each must leave a part of it free, in
-     * proportion to what it already holds. */
+    /* budget_add does not enforce the limit, so one client may hold far more than `limit`.  Do not
+     * count that client's excess, or no other client could get anything. */
+    uint64_t excess_of_largest = largest_held > limit ? largest_held - limit : 0;
+    uint64_t used = pool->used - excess_of_largest;
+    /* No single client should use up the whole overdraft.  The more a client already holds, the
+     * more it must leave for others. */
     uint64_t left_for_others = held / LEFT_FOR_OTHERS_DIVISOR;
-    return used + amount + left_for_others <= limit + limit / OVERDRAFT_DIVISOR;
+    uint64_t overdraft = limit / OVERDRAFT_DIVISOR;
+    return used + amount + left_for_others <= limit + overdraft;
 }
 
 bool budget_allows(struct budget *budget, uint64_t client, uint64_t amount)

@@ -13,8 +13,8 @@ enum {
     /* Each peer opens two connections to this node.  Allow for twice as many, because a peer may
      * reconnect before its old connections have closed. */
     CONNECTIONS_FROM_PEER = 4,
-    /* If the process may open more descriptors than it needs at a minimum, 1/16 of the surplus goes
-     * to the raft port, for connections from nodes that are not members. */
+    /* 1/16 of the spare file descriptors is set aside for connections to the raft port from nodes
+     * that are not members. */
     NON_MEMBERS_DIVISOR = 16,
 };
 
@@ -36,18 +36,20 @@ bool descriptors_share(uint64_t limit, uint32_t n_peers, uint32_t http_threads,
     return true;
 }
 
+static const uint64_t UNLIMITED = UINT64_MAX / 2;
+
 uint64_t descriptors_raise_limit(void)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
-        /* The limit is unknown, so assume none.  The kernel still enforces the real one. */
-        return UINT64_MAX / 2;
+        /* Treat an unknown limit like RLIM_INFINITY.  The kernel still enforces the real limit. */
+        return UNLIMITED;
     if (limit.rlim_cur < limit.rlim_max) {
         struct rlimit raised = { limit.rlim_max, limit.rlim_max };
         if (setrlimit(RLIMIT_NOFILE, &raised) == 0)
             limit = raised;
     }
-    return limit.rlim_cur == RLIM_INFINITY ? UINT64_MAX / 2 : limit.rlim_cur;
+    return limit.rlim_cur == RLIM_INFINITY ? UNLIMITED : limit.rlim_cur;
 }
 
 void descriptors_reserve(uint64_t n)
@@ -62,12 +64,14 @@ void descriptors_reserve(uint64_t n)
 
 void descriptors_occupy_standard(void)
 {
-    /* Fill each closed standard descriptor with a placeholder.  open() returns the lowest free
-     * descriptor, which is `fd`.  The placeholder is "/", because a container may have no
-     * /dev/null. */
-    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
-        if (fcntl(fd, F_GETFD) < 0)
-            (void)!open("/", O_PATH | O_CLOEXEC);
+    /* Use "/" instead of the usual /dev/null, which a container may lack. */
+    const char *placeholder = "/";
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+        bool is_closed = fcntl(fd, F_GETFD) < 0;
+        /* open() takes the lowest free descriptor, which is `fd`. */
+        if (is_closed)
+            (void)!open(placeholder, O_PATH | O_CLOEXEC);
+    }
 }
 
 size_t descriptors_write_all(int fd, const void *data, size_t size)

@@ -10,7 +10,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-/* The user that was passed to file_user_set, or 0 if that function has not been called. */
+/* The uid under which this process accesses files.  0 (root) means that the uid is never
+ * switched. */
 static uid_t file_user;
 /* True if `file_user` may not search some parent directory of the path given to file_user_set, for
  * example because the path lies below /root.  A thread that switches to `file_user` would then be

@@ -106,9 +106,8 @@ static struct {
     struct job_queue lines;
     pthread_t thread;
     atomic_bool running;
-    /* A thread that logs may wait for its line to be written (wait_briefly), but all threads
-     * together at most WAIT_BUDGET_US per second.  `window_start_us` is the start of the current
-     * second, and `waited_us` is how long they have waited since then. */
+    /* `waited_us` is the total time that all threads have waited for their log lines to be written,
+     * in the second that began at `window_start_us`.  wait_briefly limits it to WAIT_BUDGET_US. */
     _Atomic uint64_t window_start_us, waited_us;
     _Atomic uint64_t dropped;
 } queue;

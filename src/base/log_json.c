@@ -15,9 +15,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Adds one JSON member (a name and a value) to the log line.  If the line would exceed
- * LOG_LINE_MAX, a string value is halved until it fits.  The whole member is left out if it still
- * does not fit, or if its value is a number that does not fit. */
+/* Adds one JSON member to the log line, without exceeding LOG_LINE_MAX.  A string value is
+ * truncated to fit, but a numeric value is not.  A member that still does not fit is omitted. */
 static void put_member(struct json *line, const char *name, size_t name_size, struct slice value,
                        bool number)
 {

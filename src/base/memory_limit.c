@@ -76,12 +76,12 @@ uint64_t memory_limit(void)
     return limit_bytes;
 }
 
-/* Only one thread at a time may call malloc_trim, which `is_trimming` ensures.  If a sanitizer or
- * jemalloc has replaced malloc, nothing has initialized glibc's own allocator yet.  The first
- * malloc_trim initializes it, and that is not thread-safe. */
 void memory_trim(void)
 {
 #ifdef __GLIBC__
+    /* Allow only one thread at a time, because malloc_trim is not thread-safe if it has to
+     * initialize glibc's allocator.  That happens when a sanitizer or jemalloc has replaced
+     * malloc. */
     static atomic_flag is_trimming = ATOMIC_FLAG_INIT;
     if (atomic_flag_test_and_set(&is_trimming))
         return;

@@ -1,5 +1,5 @@
-/* backup_command.c - holdfast backup: chooses between a file, a directory of regular backups, and a
- * continuous backup. */
+/* backup_command.c - holdfast backup: writes one backup to a file, adds one to a directory that
+ * keeps the latest N (--keep=N), or backs up continuously (--follow). */
 #include "backup_follow.h"
 #include "backup_save.h"
 #include "commands.h"

@@ -24,7 +24,8 @@ struct query {
     bool is_stored;
 };
 
-/* Asks the node with the URL `node`, or any node if `node` is NULL. */
+/* Requests the log entries after `query.place` from one node.  `node` is its URL, or NULL to let
+ * libholdfast choose a node. */
 static struct fetched ask(struct fetcher *fetcher, struct query query, const char *node)
 {
     struct holdfast_call call = HOLDFAST_CALL_INIT;

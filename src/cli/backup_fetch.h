@@ -31,8 +31,10 @@ struct fetched {
 };
 
 /* Fetches a block of log entries that begins at *place.  If `place` is NULL, the block is empty,
- * and only says where the log ends.  Set `is_stored` if everything up to *place is already backed
- * up.  The cluster uses that report to measure how far the backup lags. */
+ * and only says where the log ends.
+ *
+ * `is_stored` tells the cluster that everything up to *place is already backed up, so that the
+ * cluster can measure how far the backup lags. */
 struct fetched backup_fetch(struct fetcher *fetcher, const struct log_place *place, bool is_stored);
 
 /* Refreshes the list of nodes that backup_fetch can fall back on, by asking the node that supplied

@@ -47,8 +47,8 @@
 
 enum {
     POLL_MS = 200, /* The time between two requests, unless the backup is catching up. */
-    /* On an idle cluster, a block without entries is stored this often.  Such a block shows that
-     * nothing has happened up to its time. */
+    /* While the cluster is idle, the backup stores an empty, timestamped block of log entries this
+     * often.  The block proves that the backup was still up to date at that time. */
     IDLE_BLOCK_MS = 60 * 1000,
     LEARN_MEMBERS_MS = 30 * 1000,
     CHAIN_AGE_DEFAULT_MS = 24 * 3600 * 1000,
@@ -58,20 +58,23 @@ enum {
     DOWNLOAD_PAUSE_MAX_MS = 10 * 60 * 1000,
 };
 
+/* A full backup, plus the log entries that were committed after it. */
 struct chain {
-    char name[BACKUP_NAME_MAX]; /* The name of the full backup, or "" if there is no such chain. */
+    /* The file name of the full backup.  Empty if this struct holds no chain. */
+    char name[BACKUP_NAME_MAX];
     struct chain_writer writer; /* The writer is closed once the chain takes no more entries. */
     /* The position in the cluster's log at which this chain's entries begin.  Set only for a chain
      * that this process began. */
     struct log_place begin;
     uint64_t began_ms; /* When the chain began, on the wall clock. */
     uint64_t cluster_version, backup_bytes;
-    uint64_t revision; /* The highest revision that the cluster reported during the download. */
+    /* The highest revision that the cluster reported while the full backup was being downloaded. */
+    uint64_t revision;
 };
 
 static const struct chain NO_CHAIN = { .writer = { .folder_fd = -1, .fd = -1 } };
 
-struct follower {
+struct backup_loop {
     struct session *session;
     const char *folder;
     struct fetcher fetcher;
@@ -80,10 +83,14 @@ struct follower {
     /* The position in the cluster's log up to which entries have been fetched.  The next fetch
      * continues from there.  Valid only while `current.writer` or `next.writer` is open. */
     struct log_place place;
-    bool has_fetched; /* True once a node has answered with a block. */
-    /* The earliest times, on the monotonic clock, for the next download of a full backup, the next
-     * write of a block without entries, and the next refresh of the list of members. */
-    uint64_t next_download_ms, next_idle_block_ms, next_refresh_ms;
+    bool has_fetched; /* True once a fetch of log entries has worked (or found a gap). */
+    /* The earliest time for the next download of a full backup.  Like the next two times, it is on
+     * the monotonic clock. */
+    uint64_t next_download_ms;
+    /* If no log entries arrive until this time, an empty block is stored, as proof that the backup
+     * was still up to date. */
+    uint64_t next_idle_block_ms;
+    uint64_t next_refresh_ms; /* The earliest time to fetch the list of members again. */
     uint64_t download_pause_ms;
     /* The kind of error that was last printed.  An error that persists is printed only once. */
     enum error_kind { ERROR_KIND_NONE, ERROR_KIND_CLUSTER, ERROR_KIND_DISK } error_kind;
@@ -109,12 +116,10 @@ __attribute__((format(printf, 1, 2))) static void say(const char *format, ...)
     fflush(stderr);
 }
 
-/* Records the kind of the current error.  Returns true if it differs from the previous kind, in
- * which case the caller prints a message. */
-static bool error_kind_changed(struct follower *follower, enum error_kind error_kind)
+static bool error_kind_changed(struct backup_loop *loop, enum error_kind error_kind)
 {
-    bool differs = follower->error_kind != error_kind;
-    follower->error_kind = error_kind;
+    bool differs = loop->error_kind != error_kind;
+    loop->error_kind = error_kind;
     return differs;
 }
 
@@ -123,9 +128,9 @@ static bool is_open(const struct chain *chain)
     return chain->writer.folder_fd >= 0;
 }
 
-static bool has_open_chain(const struct follower *follower)
+static bool has_open_chain(const struct backup_loop *loop)
 {
-    return is_open(&follower->current) || is_open(&follower->next);
+    return is_open(&loop->current) || is_open(&loop->next);
 }
 
 /* Finishes the chain's last file, and closes the writer.  A failure to finish the file is ignored:
@@ -137,9 +142,9 @@ static void end_chain(struct chain *chain)
     chain_writer_close(&chain->writer);
 }
 
-static void path_of(const struct follower *follower, const char *name, char out[SUMS_PATH_MAX])
+static void path_of(const struct backup_loop *loop, const char *name, char out[SUMS_PATH_MAX])
 {
-    snprintf(out, SUMS_PATH_MAX, "%s/%s", follower->folder, name);
+    snprintf(out, SUMS_PATH_MAX, "%s/%s", loop->folder, name);
 }
 
 static uint64_t size_of(const char *path)
@@ -150,34 +155,34 @@ static uint64_t size_of(const char *path)
 
 /* ---- Continuing the newest chain after a restart */
 
-static void resume_chain(struct follower *follower, const struct stored_backup *backup)
+static void resume_chain(struct backup_loop *loop, const struct stored_backup *backup)
 {
-    struct chain *chain = &follower->current;
+    struct chain *chain = &loop->current;
     struct chain_extent extent;
     char path[SUMS_PATH_MAX];
-    chain_read(follower->folder, backup, NULL, NULL, &extent);
+    chain_read(loop->folder, backup, NULL, NULL, &extent);
     if (extent.fault[0] != '\0') {
         say("%s; that chain cannot be continued", extent.fault);
         return;
     }
     if (extent.blocks == 0 ||
-        chain_writer_open(&chain->writer, follower->folder, backup->name, &extent) != 0)
+        chain_writer_open(&chain->writer, loop->folder, backup->name, &extent) != 0)
         return;
-    path_of(follower, backup->name, path);
+    path_of(loop, backup->name, path);
     snprintf(chain->name, sizeof chain->name, "%s", backup->name);
     chain->began_ms = extent.begin_ms;
     chain->cluster_version = extent.cluster_version;
     chain->backup_bytes = size_of(path);
-    follower->place = extent.end;
+    loop->place = extent.end;
     say("continuing %s after revision %" PRIu64, path, extent.latest.revision);
 }
 
-static void resume(struct follower *follower)
+static void resume(struct backup_loop *loop)
 {
     struct stored_backup *backups;
     size_t n;
-    if (backup_source_list(follower->folder, &backups, &n) == 0 && n > 0 && backups[0].is_readable)
-        resume_chain(follower, &backups[0]);
+    if (backup_source_list(loop->folder, &backups, &n) == 0 && n > 0 && backups[0].is_readable)
+        resume_chain(loop, &backups[0]);
     free(backups);
 }
 
@@ -192,10 +197,10 @@ const char *backup_follow_why_new_chain(const struct chain_facts *facts)
     return facts->age_ms >= facts->age_max_ms ? "the current chain has reached its age" : NULL;
 }
 
-static const char *why_new_chain(const struct follower *follower, const struct entry_block *block)
+static const char *why_new_chain(const struct backup_loop *loop, const struct entry_block *block)
 {
-    const struct chain *current = &follower->current;
-    uint64_t age_max_ms = follower->session->flags.chain_age_ms;
+    const struct chain *current = &loop->current;
+    uint64_t age_max_ms = loop->session->flags.chain_age_ms;
     if (!is_open(current))
         return "there is none to continue";
     return backup_follow_why_new_chain(&(struct chain_facts){
@@ -211,46 +216,46 @@ static const char *why_new_chain(const struct follower *follower, const struct e
 /* Runs in the child process: downloads a full backup, and exits.  The child inherits the lock on
  * the backup folder.  If the child outlived a killed parent, it would block other backups, so it
  * asks the kernel to kill it when the parent dies. */
-static _Noreturn void run_download(struct follower *follower, pid_t parent)
+static _Noreturn void run_download(struct backup_loop *loop, pid_t parent)
 {
     struct backup_position position;
     char path[SUMS_PATH_MAX];
     interrupt_restore();
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent || is_stopping)
         _exit(COMMAND_NOT_FOUND);
-    path_of(follower, follower->next.name, path);
-    int status = backup_save_file(follower->session, path, &position);
+    path_of(loop, loop->next.name, path);
+    int status = backup_save_file(loop->session, path, &position);
     fflush(NULL);
     _exit(status);
 }
 
-static void discard_next_chain(struct follower *follower)
+static void discard_next_chain(struct backup_loop *loop)
 {
-    chain_writer_close(&follower->next.writer);
-    if (follower->next.name[0] != '\0')
-        backup_folder_remove_entries(follower->folder, follower->next.name);
-    follower->next = NO_CHAIN;
-    follower->next_download_ms = clock_monotonic_ms() + follower->download_pause_ms;
-    follower->download_pause_ms = min_u64(2 * follower->download_pause_ms, DOWNLOAD_PAUSE_MAX_MS);
+    chain_writer_close(&loop->next.writer);
+    if (loop->next.name[0] != '\0')
+        backup_folder_remove_entries(loop->folder, loop->next.name);
+    loop->next = NO_CHAIN;
+    loop->next_download_ms = clock_monotonic_ms() + loop->download_pause_ms;
+    loop->download_pause_ms = min_u64(2 * loop->download_pause_ms, DOWNLOAD_PAUSE_MAX_MS);
 }
 
 /* Begins a new chain, which is a full backup plus the log entries that follow it.  Stores `block`
  * as the chain's first entries, and then forks a child that downloads the full backup.  The backup
  * is thus taken later than `block`, so no entries are missing between the two.  Returns 0 or an
  * errno. */
-static int begin_next_chain(struct follower *follower, const struct entry_block *block,
+static int begin_next_chain(struct backup_loop *loop, const struct entry_block *block,
                             struct slice bytes)
 {
-    struct chain *next = &follower->next;
+    struct chain *next = &loop->next;
     const struct chain_extent empty = { .end = block->begin };
     next->begin = block->begin;
     next->began_ms = block->time_ms;
     next->cluster_version = block->cluster_version;
     int code = backup_folder_new_name(clock_wall_ms(), next->name);
     if (code == 0)
-        code = backup_folder_create_entries(follower->folder, next->name);
+        code = backup_folder_create_entries(loop->folder, next->name);
     if (code == 0)
-        code = chain_writer_open(&next->writer, follower->folder, next->name, &empty);
+        code = chain_writer_open(&next->writer, loop->folder, next->name, &empty);
     if (code == 0)
         code = chain_writer_append(&next->writer, bytes, block->end.index, clock_monotonic_ms());
     if (code != 0)
@@ -258,78 +263,77 @@ static int begin_next_chain(struct follower *follower, const struct entry_block 
     fflush(NULL);
     pid_t parent = getpid(), child = fork();
     if (child == 0)
-        run_download(follower, parent);
+        run_download(loop, parent);
     if (child < 0)
         return errno;
-    follower->download = child;
+    loop->download = child;
     return 0;
 }
 
-/* Returns true if the log entries collected in `follower->next` can be replayed on top of the
+/* Returns true if the log entries collected in `loop->next` can be replayed on top of the
  * downloaded backup, whose data ends at `position`.  Both must come from the same cluster and
  * history, with no gap between them.  The check fails if the cluster was replaced during the
  * download. */
-static bool belongs_to_next_chain(const struct follower *follower,
+static bool belongs_to_next_chain(const struct backup_loop *loop,
                                   const struct backup_position *position)
 {
-    const struct log_place *begin = &follower->next.begin;
+    const struct log_place *begin = &loop->next.begin;
     return position->cluster == begin->cluster && position->timeline == begin->timeline &&
            position->index >= begin->index;
 }
 
-/* Called when the process that downloads the next chain's full backup has ended.  If the download
- * succeeded, the next chain becomes the current one.  Otherwise the next chain is discarded.
- *
- * The process's exit status is not needed.  A backup file gets its final name only after it has
- * been verified, so a file with that name shows that the download succeeded. */
-static void on_download_ended(struct follower *follower)
+/* Called when the child process that downloads a new full backup has ended.  On success, the new
+ * backup and its log entries (`loop->next`) replace `loop->current`.  On failure, they are
+ * discarded. */
+static void on_download_ended(struct backup_loop *loop)
 {
     struct stored_backup newest = { .is_readable = true };
     char path[SUMS_PATH_MAX];
-    follower->download = 0;
-    memcpy(newest.name, follower->next.name, sizeof newest.name);
-    path_of(follower, newest.name, path);
+    loop->download = 0;
+    memcpy(newest.name, loop->next.name, sizeof newest.name);
+    path_of(loop, newest.name, path);
+    /* A backup file gets its final name only after it has been verified.  So the file shows whether
+     * the download succeeded, and the child's exit status is not needed. */
     if (!backup_file_read_position(path, &newest.position) ||
-        !belongs_to_next_chain(follower, &newest.position)) {
-        discard_next_chain(follower);
+        !belongs_to_next_chain(loop, &newest.position)) {
+        discard_next_chain(loop);
         return;
     }
-    backup_folder_confirm_entries(follower->folder, newest.name);
-    end_chain(&follower->current);
-    follower->current = follower->next;
-    follower->current.backup_bytes = size_of(path);
-    follower->next = NO_CHAIN;
-    follower->download_pause_ms = DOWNLOAD_PAUSE_MIN_MS;
-    follower->next_download_ms = clock_monotonic_ms() + DOWNLOAD_PAUSE_MIN_MS;
-    /* backup_save_rotate keeps any old backup whose saved log entries reach a later revision than
-     * `newest`.  Example: the new full backup is at revision 100, and revisions 101 to 120 were
-     * appended to both the old and the new chain during its download.  Give `newest` the revision
-     * 120, or the old backup would look more recent and be kept. */
-    newest.position.revision = max_u64(newest.position.revision, follower->current.revision);
-    if (follower->session->flags.backups_kept > 0)
-        backup_save_rotate(&follower->session->flags, follower->folder, &newest);
-    if (is_open(&follower->current))
+    backup_folder_confirm_entries(loop->folder, newest.name);
+    end_chain(&loop->current);
+    loop->current = loop->next;
+    loop->current.backup_bytes = size_of(path);
+    loop->next = NO_CHAIN;
+    loop->download_pause_ms = DOWNLOAD_PAUSE_MIN_MS;
+    loop->next_download_ms = clock_monotonic_ms() + DOWNLOAD_PAUSE_MIN_MS;
+    /* Tell backup_save_rotate the last revision of the log entries saved with the new backup.  That
+     * function keeps any old backup whose log entries go beyond `newest.position.revision`.  The
+     * old backup went on collecting entries during the download, so it might otherwise be kept. */
+    newest.position.revision = max_u64(newest.position.revision, loop->current.revision);
+    if (loop->session->flags.backups_kept > 0)
+        backup_save_rotate(&loop->session->flags, loop->folder, &newest);
+    if (is_open(&loop->current))
         say("following the cluster in %s", path);
 }
 
-static void cancel_download(struct follower *follower)
+static void cancel_download(struct backup_loop *loop)
 {
-    if (follower->download == 0)
+    if (loop->download == 0)
         return;
-    kill(follower->download, SIGKILL);
-    while (waitpid(follower->download, NULL, 0) < 0 && errno == EINTR)
+    kill(loop->download, SIGKILL);
+    while (waitpid(loop->download, NULL, 0) < 0 && errno == EINTR)
         continue;
-    on_download_ended(follower);
-    backup_folder_remove_unfinished(follower->folder);
+    on_download_ended(loop);
+    backup_folder_remove_unfinished(loop->folder);
 }
 
 /* ---- Storing entries */
 
-static void report_disk(struct follower *follower, int code)
+static void report_disk(struct backup_loop *loop, int code)
 {
-    if (error_kind_changed(follower, ERROR_KIND_DISK))
-        say("cannot write to %s: %s; the backup lags until that is fixed", follower->folder,
-            shortage_strerror(code, follower->folder));
+    if (error_kind_changed(loop, ERROR_KIND_DISK))
+        say("cannot write to %s: %s; the backup lags until that is fixed", loop->folder,
+            shortage_strerror(code, loop->folder));
 }
 
 /* Appends a block of log entries to the current chain (a full backup plus the entries after it).
@@ -338,10 +342,10 @@ static void report_disk(struct follower *follower, int code)
  *
  * Returns false if the append to the current chain fails.  The caller must then fetch the block
  * again.  If only the append to `next` fails, cancels the download and returns true. */
-static bool store(struct follower *follower, const struct entry_block *block, struct slice bytes)
+static bool store(struct backup_loop *loop, const struct entry_block *block, struct slice bytes)
 {
     uint64_t now_ms = clock_monotonic_ms();
-    struct chain *current = &follower->current, *next = &follower->next;
+    struct chain *current = &loop->current, *next = &loop->next;
     int code = 0;
     if (is_open(current))
         code = chain_writer_append(&current->writer, bytes, block->end.index, now_ms);
@@ -350,82 +354,79 @@ static bool store(struct follower *follower, const struct entry_block *block, st
     if (code == ENOENT)
         chain_writer_close(&current->writer);
     if (code != 0) {
-        report_disk(follower, code);
+        report_disk(loop, code);
         return false;
     }
     if (is_open(next))
         code = chain_writer_append(&next->writer, bytes, block->end.index, now_ms);
     if (code != 0) {
-        report_disk(follower, code);
+        report_disk(loop, code);
         chain_writer_close(&next->writer);
-        cancel_download(follower);
+        cancel_download(loop);
     }
-    follower->next_idle_block_ms = now_ms + IDLE_BLOCK_MS;
+    loop->next_idle_block_ms = now_ms + IDLE_BLOCK_MS;
     return true;
 }
 
 /* Saves a block of log entries that was fetched from a node.  If a new full backup is due, also
  * starts it, with a new chain of entries (backup_chain.h).  Returns true if the node has more
  * entries to fetch.  Returns false if it has none, or if saving has failed. */
-static bool on_block(struct follower *follower, const struct entry_block *block, struct slice bytes)
+static bool on_block(struct backup_loop *loop, const struct entry_block *block, struct slice bytes)
 {
     uint64_t now_ms = clock_monotonic_ms();
-    if (follower->download != 0)
-        follower->next.revision = max_u64(follower->next.revision, block->latest.revision);
-    bool may_begin =
-        follower->download == 0 && now_ms >= follower->next_download_ms && !is_stopping;
-    const char *why = may_begin ? why_new_chain(follower, block) : NULL;
+    if (loop->download != 0)
+        loop->next.revision = max_u64(loop->next.revision, block->latest.revision);
+    bool may_begin = loop->download == 0 && now_ms >= loop->next_download_ms && !is_stopping;
+    const char *why = may_begin ? why_new_chain(loop, block) : NULL;
     bool is_worth_storing =
-        block->n > 0 || now_ms >= follower->next_idle_block_ms || why != NULL || is_stopping;
-    if (is_worth_storing && !store(follower, block, bytes))
+        block->n > 0 || now_ms >= loop->next_idle_block_ms || why != NULL || is_stopping;
+    if (is_worth_storing && !store(loop, block, bytes))
         return false;
-    follower->place = block->end;
+    loop->place = block->end;
     if (why != NULL) {
         say("beginning a new chain, because %s", why);
-        int code = begin_next_chain(follower, block, bytes);
+        int code = begin_next_chain(loop, block, bytes);
         if (code != 0) {
-            report_disk(follower, code);
-            discard_next_chain(follower);
+            report_disk(loop, code);
+            discard_next_chain(loop);
             return false;
         }
     }
-    if (has_open_chain(follower) && error_kind_changed(follower, ERROR_KIND_NONE))
+    if (has_open_chain(loop) && error_kind_changed(loop, ERROR_KIND_NONE))
         say("saving entries again");
-    if (now_ms >= follower->next_refresh_ms) {
-        backup_fetch_learn_members(&follower->fetcher);
-        follower->next_refresh_ms = now_ms + LEARN_MEMBERS_MS;
+    if (now_ms >= loop->next_refresh_ms) {
+        backup_fetch_learn_members(&loop->fetcher);
+        loop->next_refresh_ms = now_ms + LEARN_MEMBERS_MS;
     }
     return !entry_block_is_complete(block);
 }
 
-/* Stops appending log entries to the current backup and to the next one, because the cluster can no
- * longer supply the entries that follow.
+/* Stops saving log entries, because the cluster can no longer supply the ones that come next.
  *
- * If the next full backup is still being downloaded, let it finish, although few entries will
- * follow it.  If we cancelled the download at each gap, a process that keeps falling behind might
- * never complete a full backup. */
-static void on_gap(struct follower *follower, const struct holdfast_result *result)
+ * A running download of a full backup is deliberately not cancelled.  Otherwise, if such gaps were
+ * frequent, no full backup would ever complete. */
+static void on_gap(struct backup_loop *loop, const struct holdfast_result *result)
 {
     if (result->error == HOLDFAST_COMPACTED)
         say("the nodes have dropped the entries after %" PRIu64 ", so the chain ends there",
-            follower->place.index);
+            loop->place.index);
     else
         say("the cluster was restored, recovered or replaced, so the chain ends");
-    end_chain(&follower->current);
-    end_chain(&follower->next);
+    end_chain(&loop->current);
+    end_chain(&loop->next);
 }
 
 /* Ends the current chain (a full backup and the log entries after it) if the file of its full
  * backup has been deleted.  The entries cannot be restored without that file, so we must stop
  * reporting them to the cluster as backed up. */
-static void check_full_backup(struct follower *follower)
+static void check_full_backup(struct backup_loop *loop)
 {
     char path[SUMS_PATH_MAX];
-    path_of(follower, follower->current.name, path);
-    if (!is_open(&follower->current) || access(path, F_OK) == 0 || errno != ENOENT)
+    path_of(loop, loop->current.name, path);
+    if (!is_open(&loop->current) || access(path, F_OK) == 0 || errno != ENOENT)
         return;
     say("%s has been deleted or moved, so its chain ends", path);
-    end_chain(&follower->current);
+    end_chain(&loop->current);
 }
 
 /* Returns true for an error that a retry will not fix, such as a wrong token or certificate. */
@@ -442,53 +443,52 @@ static bool is_permanent_error(const struct holdfast_result *result)
  * Normally returns COMMAND_CONTINUE, even after a failure, so that the caller tries again.  But if
  * no fetch has worked yet, and the error is one that waiting will not fix (is_permanent_error),
  * returns the exit status. */
-static int step(struct follower *follower, bool *has_more)
+static int step(struct backup_loop *loop, bool *has_more)
 {
-    const struct log_place *place = has_open_chain(follower) ? &follower->place : NULL;
-    struct fetched fetched = backup_fetch(&follower->fetcher, place, is_open(&follower->current));
+    const struct log_place *place = has_open_chain(loop) ? &loop->place : NULL;
+    struct fetched fetched = backup_fetch(&loop->fetcher, place, is_open(&loop->current));
     struct holdfast_result *result = fetched.result;
     *has_more = false;
-    if (fetched.outcome == FETCH_FAILED && !follower->has_fetched && is_permanent_error(result))
-        return client_fail(follower->session, result);
+    if (fetched.outcome == FETCH_FAILED && !loop->has_fetched && is_permanent_error(result))
+        return client_fail(loop->session, result);
     if (fetched.outcome == FETCH_OK)
-        *has_more =
-            on_block(follower, &fetched.block, slice_of(result->json.data, result->json.size));
+        *has_more = on_block(loop, &fetched.block, slice_of(result->json.data, result->json.size));
     else if (fetched.outcome == FETCH_GAP && place != NULL)
-        on_gap(follower, result);
-    else if (error_kind_changed(follower, ERROR_KIND_CLUSTER))
+        on_gap(loop, result);
+    else if (error_kind_changed(loop, ERROR_KIND_CLUSTER))
         say("cannot fetch entries: %s; trying again",
             result->error != HOLDFAST_OK
                 ? result->message
                 : "the response is damaged, or comes from a later release of Holdfast");
-    follower->has_fetched = follower->has_fetched || fetched.outcome != FETCH_FAILED;
+    loop->has_fetched = loop->has_fetched || fetched.outcome != FETCH_FAILED;
     holdfast_result_free(result);
     return COMMAND_CONTINUE;
 }
 
-static int follow(struct follower *follower)
+static int follow(struct backup_loop *loop)
 {
     int status = COMMAND_CONTINUE;
     bool has_more;
     while (status == COMMAND_CONTINUE && !is_stopping) {
         uint64_t due_ms = clock_monotonic_ms() + POLL_MS;
-        if (follower->download != 0 && waitpid(follower->download, NULL, WNOHANG) != 0)
-            on_download_ended(follower);
-        check_full_backup(follower);
-        status = step(follower, &has_more);
+        if (loop->download != 0 && waitpid(loop->download, NULL, WNOHANG) != 0)
+            on_download_ended(loop);
+        check_full_backup(loop);
+        status = step(loop, &has_more);
         if (status == COMMAND_CONTINUE && !has_more && !is_stopping)
             usleep((useconds_t)saturating_sub(due_ms, clock_monotonic_ms()) * 1000);
     }
-    cancel_download(follower);
+    cancel_download(loop);
     /* Fetch once more, to save the writes that were acknowledged just before the signal. */
-    if (status == COMMAND_CONTINUE && is_open(&follower->current))
-        status = step(follower, &has_more);
-    end_chain(&follower->current);
+    if (status == COMMAND_CONTINUE && is_open(&loop->current))
+        status = step(loop, &has_more);
+    end_chain(&loop->current);
     return status == COMMAND_CONTINUE ? COMMAND_OK : status;
 }
 
 int backup_follow(struct session *session, const char *folder)
 {
-    struct follower follower = {
+    struct backup_loop loop = {
         .session = session,
         .folder = folder,
         .fetcher.db = session->db,
@@ -503,8 +503,8 @@ int backup_follow(struct session *session, const char *folder)
     if (code == 0) {
         is_stopping = false;
         interrupt_catch(on_interrupt);
-        resume(&follower);
-        status = follow(&follower);
+        resume(&loop);
+        status = follow(&loop);
         interrupt_restore();
     } else {
         status = command_fail(COMMAND_NOT_FOUND, "cannot use the directory %s: %s", folder,

@@ -1,5 +1,5 @@
-/* backup_follow.h - holdfast backup --follow keeps a folder from which any moment can be restored.
- */
+/* backup_follow.h - continuous backup (`holdfast backup --follow`).  It saves every write to a
+ * folder, so that the store can be restored to any point in time. */
 #ifndef CLI_BACKUP_FOLLOW_H
 #define CLI_BACKUP_FOLLOW_H
 
@@ -7,10 +7,10 @@
 
 #include <stdint.h>
 
-/* A chain is a full backup plus the log entries that follow it.  A new chain begins when the
- * entries grow as large as the full backup, but they must also reach this size.  Without this
- * minimum, a small store would download a new full backup all the time.  A restore replays this
- * many bytes of entries in seconds. */
+/* A chain is a full backup plus the log entries that follow it.  A new chain begins when the size
+ * of the entries reaches both the size of the full backup and CHAIN_ENTRIES_BYTES_MIN.  Without the
+ * minimum, a small store would download a new full backup all the time.  A restore replays 256 MiB
+ * of entries in seconds. */
 enum { CHAIN_ENTRIES_BYTES_MIN = 256 * 1024 * 1024 };
 
 /* The facts that decide whether a chain (backup_chain.h) should be replaced by a new one. */
@@ -22,7 +22,8 @@ struct chain_facts {
 /* Returns the reason for beginning a new chain, or NULL if the current one should continue. */
 const char *backup_follow_why_new_chain(const struct chain_facts *facts);
 
-/* Follows the cluster until a signal arrives, and returns the exit status. */
+/* Backs up the cluster continuously into `folder`, until a signal arrives.  Returns the exit
+ * status. */
 int backup_follow(struct session *session, const char *folder);
 
 #endif

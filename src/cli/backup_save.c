@@ -1,9 +1,8 @@
-/* backup_save.c - downloads a snapshot from any node into a file, for holdfast backup.
+/* backup_save.c - downloads a snapshot from any node into a file, for `holdfast backup`.
  *
- * The download goes to FILE.part, called the part file here.  It is renamed to FILE only when it is
- * complete, verified and flushed, and its SHA-256 goes into FILE.sha256.  The command then reports
- * the backup to the cluster.  With --keep, it finally deletes old backups by the rules in
- * backup_rotation.h.
+ * The download goes to FILE.part, which is renamed to FILE once it is complete, verified and
+ * flushed.  The SHA-256 of FILE goes into FILE.sha256.  The cluster then records the time of the
+ * backup, for monitoring.  With --keep, old backups are deleted last (backup_rotation.h).
  *
  * Concurrent backups to the same file or directory take turns, by flock(2). */
 #include "backup_save.h"
@@ -51,8 +50,8 @@ struct target {
      * NULL.  Only a backup to standard output uses this field, because a file is verified in full
      * after the download. */
     const char *fault;
-    /* The backup's revision and timeline, which say how recent its data is.  verify() sets this
-     * field. */
+    /* Compared with an old backup's position, to decide whether this backup makes the old one
+     * obsolete.  Set by verify(). */
     struct backup_position position;
     int write_errno; /* The errno of a failed write to the file, or 0. */
     /* True if the download had to start over after part of it went to standard output, which cannot
@@ -282,8 +281,8 @@ static int verify(struct target *target)
     return status;
 }
 
-/* The reasons why an old backup must not be deleted or replaced.  Each text completes a sentence
- * such as "kept 3 backups ..." or "FILE was not replaced, because it is a backup ...". */
+/* The reasons why an old backup must not be deleted or replaced.  In a message, each text follows
+ * the word "backup" or "backups". */
 static const char *const keep_reasons[] = {
     [BACKUP_OTHER_TIMELINE] =
         "from another timeline: this cluster does not descend from that data, "

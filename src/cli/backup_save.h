@@ -9,10 +9,12 @@
 #include <holdfast/backup_file.h>
 #include <holdfast/backup_folder.h>
 
-/* Downloads and verifies a backup, and stores its timeline and revision in *position.  If `file` is
- * "-", the backup goes to standard output. */
+/* Downloads a backup to `file`, or to standard output if `file` is "-", and verifies it.  Sets
+ * *position to the point in the cluster's history that the backup captures.  Returns an exit
+ * status. */
 int backup_save_file(struct session *session, const char *file, struct backup_position *position);
-/* Saves a backup in `folder` under a new name, and then applies --keep. */
+/* Saves a backup in `folder` under a new name.  Then deletes old backups there, keeping as many as
+ * --keep says. */
 int backup_save_to_folder(struct session *session, const char *folder);
 
 /* Creates `folder` if necessary, waits until no other backup uses it, and deletes what interrupted

@@ -69,8 +69,10 @@ struct client_flags {
     /* The value of --keep.  If it is not 0, `backup` writes into a directory and keeps this many
      * backups there. */
     uint64_t backups_kept;
-    bool follow;           /* True if `backup` runs until a signal, and saves every write. */
-    uint64_t chain_age_ms; /* The value of --chain-age, or 0 if it was not given. */
+    /* --follow: `backup` keeps running, and continuously copies the cluster's new writes. */
+    bool follow;
+    /* --chain-age: how often `backup --follow` makes a new full backup.  0 means the default. */
+    uint64_t chain_age_ms;
     struct bench_plan bench;
 };
 

@@ -1,7 +1,7 @@
 /* defrag_command.c - holdfast defrag: makes the nodes shrink their files, one node after the other.
  *
- * A leader may hand over its leadership while it is defragmenting.  So the leader goes last, and
- * leadership changes at most once. */
+ * The leader goes last, because it may hand over its leadership while it is defragmenting.  Its
+ * successor has then been defragmented already, and need not hand over again. */
 #include "commands.h"
 #include "output.h"
 #include "session.h"

@@ -37,8 +37,7 @@
 #include <unistd.h>
 
 enum {
-    /* The time between SIGTERM and SIGKILL if the lock is revoked.  It also limits that time for
-     * processes that the user's command leaves behind after an interrupt. */
+    /* If the lock is revoked, the user's command gets SIGTERM, and this much later SIGKILL. */
     KILL_GRACE_MS = 1000,
     /* The longest wait between two checks of the lock.  A single long wait could end too late,
      * because its timer stops while the machine is suspended. */
@@ -60,7 +59,7 @@ struct lock {
     /* True if the command was killed by a signal, or if this process was asked to exit.  In both
      * cases, any processes that the command has left running are terminated. */
     bool interrupted;
-    bool killed_by_sigint; /* True if the command died of SIGINT, as after Ctrl-C. */
+    bool child_died_of_sigint;
     uint64_t next_report_ms;
     sigset_t signals, mask_before;
 };
@@ -321,7 +320,7 @@ static bool reap_children(struct lock *lock, int *status)
             continue;
         *status = WIFEXITED(how) ? WEXITSTATUS(how) : 128 + WTERMSIG(how);
         lock->interrupted |= WIFSIGNALED(how);
-        lock->killed_by_sigint = WIFSIGNALED(how) && WTERMSIG(how) == SIGINT;
+        lock->child_died_of_sigint = WIFSIGNALED(how) && WTERMSIG(how) == SIGINT;
         lock->ended = true;
     }
     return lock->ended;
@@ -342,7 +341,8 @@ static void end_descendants(struct lock *lock)
     int status;
     if (lock->kill_ms == 0) {
         uint64_t left_ms = holdfast_lease_left_ms(lock->lease);
-        lock->kill_ms = clock_boot_ms() + (left_ms < KILL_GRACE_MS ? left_ms : KILL_GRACE_MS);
+        uint64_t grace_ms = left_ms < KILL_GRACE_MS ? left_ms : KILL_GRACE_MS;
+        lock->kill_ms = clock_boot_ms() + grace_ms;
         descendants_signal(SIGTERM, 0);
     }
     for (int kills = 0; kills < KILL_GRACE_MS / POLL_MS;) {
@@ -494,7 +494,7 @@ int client_lock(struct session *session, int argc, char **argv)
     holdfast_result_free(holdfast_lease_close(lock.lease));
     /* After Ctrl-C, a shell stops its script only if the running program dies of SIGINT.  If this
      * process exited with status 130 instead, a loop around it would start the command again. */
-    if (lock.killed_by_sigint)
+    if (lock.child_died_of_sigint)
         interrupt_exit(SIGINT);
     return status;
 }

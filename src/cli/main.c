@@ -205,8 +205,7 @@ static bool may_take_value(const char *word)
 }
 
 /* Runs a command whose name comes after its flags, as in `holdfast --endpoints=db1 get a`, by
- * moving the name to the front.  The search for the name skips the flags, and any other word that
- * may be a flag's value. */
+ * moving the name to the front. */
 static int run_command_after_flags(int argc, char **argv)
 {
     for (int i = 1; i < argc; i++) {

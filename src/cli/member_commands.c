@@ -113,9 +113,7 @@ static int show_change(struct session *session, struct holdfast_result *result, 
     return status;
 }
 
-/* Returns a JSON object with the string member `name` set to `value`.  If `learner` is true, the
- * object also has "learner": true. */
-static cJSON *body_of(const char *name, const char *value, bool learner)
+static cJSON *new_request_body(const char *name, const char *value, bool learner)
 {
     cJSON *json = cJSON_CreateObject();
     cJSON_AddStringToObject(json, name, value);
@@ -150,7 +148,7 @@ static void format_start_command(struct session *session, const char *raft_addr,
 static int add(struct session *session, const char *raft_addr)
 {
     char start[800], done[1200];
-    cJSON *body = body_of("raft_addr", raft_addr, session->flags.learner);
+    cJSON *body = new_request_body("raft_addr", raft_addr, session->flags.learner);
     format_start_command(session, raft_addr, start, sizeof start);
     snprintf(done, sizeof done,
              "A member is expected at %.270s; start it within ten minutes, with an empty "
@@ -165,7 +163,7 @@ static int replace(struct session *session, const char *old, const char *new)
     client_path(path, "/cluster/members/", old,
                 session->flags.force ? "/replace?force" : "/replace");
     bool is_address = strchr(new, ':') != NULL;
-    cJSON *body = body_of(is_address ? "raft_addr" : "to", new, false);
+    cJSON *body = new_request_body(is_address ? "raft_addr" : "to", new, false);
     if (is_address) {
         format_start_command(session, new, start, sizeof start);
         snprintf(done, sizeof done,
@@ -200,16 +198,18 @@ static int remove_member(struct session *session, const char *member, const char
     return show_change(session, result, done);
 }
 
-/* Returns true if `result` has failed because no node was reached that belongs to a cluster.  A
- * node that still looks for its cluster answers with HOLDFAST_SHUTTING_DOWN. */
+/* Returns true if the request failed because it reached no member of a running cluster. */
 static bool found_no_cluster(const struct holdfast_result *result)
 {
-    return result->error == HOLDFAST_UNREACHABLE || result->error == HOLDFAST_SHUTTING_DOWN ||
-           (result->error == HOLDFAST_TIMEOUT && result->http_status == 0);
+    bool got_no_response = result->error == HOLDFAST_UNREACHABLE ||
+                           (result->error == HOLDFAST_TIMEOUT && result->http_status == 0);
+    /* HOLDFAST_SHUTTING_DOWN also comes from a starting node that has not found its cluster yet. */
+    return got_no_response || result->error == HOLDFAST_SHUTTING_DOWN;
 }
 
-/* Removes each member that has one of the `n` names, ids or raft addresses in `names`.  Two members
- * share a name while one replaces the other, so the members are removed by their ids. */
+/* Removes every member whose name, id or Raft address is among the `n` strings in `names`.  Each
+ * removal request gives the id, because a name can be ambiguous: a member and its replacement share
+ * one. */
 static int remove_present(struct session *session, int n, char **names)
 {
     struct holdfast_result *list =
@@ -279,7 +279,7 @@ int client_leader(struct session *session, int argc, char **argv)
 {
     if (strcmp(argv[0], "transfer") != 0)
         return usage_error("leader takes: transfer [MEMBER]");
-    cJSON *body = argc == 2 ? body_of("to", argv[1], false) : NULL;
+    cJSON *body = argc == 2 ? new_request_body("to", argv[1], false) : NULL;
     int status =
         show_change(session, client_request(session, "POST", "/cluster/leader", body), NULL);
     if (status != COMMAND_OK || session->flags.json)

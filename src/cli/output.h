@@ -59,7 +59,8 @@ struct pager {
     /* The last page that was fetched successfully, or NULL.  The caller frees it at the end. */
     struct holdfast_result *page;
     uint64_t count;
-    /* The revision of the first page.  The output includes all writes up to that revision. */
+    /* The store's revision when the first page was read.  The JSON document reports it as
+     * "revision". */
     uint64_t revision;
     /* With --output=json: whether the start of the document, such as {"kvs":[, has been printed,
      * and whether any item has been printed after it. */

@@ -12,7 +12,7 @@
 const struct client_command *client_command_find(const struct client_command *commands,
                                                  const char *name)
 {
-    /* Accept "set" for "put", because that is the operation's name in a batch. */
+    /* Accept "set" as an alias, because a batch calls its put operation "set". */
     if (strcmp(name, "set") == 0)
         name = "put";
     while (commands->name != NULL && strcmp(commands->name, name) != 0)

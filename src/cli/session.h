@@ -42,7 +42,7 @@ struct client_command {
     unsigned flags;
     int arguments_min, arguments_max;
     client_command_fn *run;
-    /* Lines that the command's own help shows below the summary, or NULL. */
+    /* Usage examples, which `holdfast COMMAND --help` prints below the summary.  May be NULL. */
     const char *examples;
     /* A line of help text about an exit status that only this command has, or NULL. */
     const char *extra_exit_status;

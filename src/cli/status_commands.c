@@ -29,7 +29,8 @@ struct status_table {
     /* The cluster's list of members.  NULL if the list is not known, or if the command may contact
      * only the given endpoints. */
     const struct holdfast_result *info;
-    /* One JSON object for each line of the text table.  It stays empty with --output=json. */
+    /* The rows of the text table, collected until the table is printed.  Unused with --output=json,
+     * which prints each node at once. */
     cJSON *rows;
     char seen[HOLDFAST_NODES_MAX][32]; /* The ids of the nodes that are already in the output. */
     size_t n_seen;
@@ -94,12 +95,10 @@ static void add_status(struct status_table *status_table, const char *address,
     cJSON_AddItemToArray(status_table->rows, row);
 }
 
-/* Returns true if `member` should be shown as "waiting" instead of "unreachable".  Example: a new
- * cluster of A, B and C has not started, and A reports that it waits only for C
- * (`table->waiting_for`).  B must then be running, and waiting too.
- *
- * We cannot ask B itself, because members announce their HTTP addresses through the Raft log, which
- * is still empty. */
+/* Returns true if `member` is running, but waits for a new cluster to start.  We cannot ask the
+ * member itself, because its HTTP address is unknown until the cluster has started.  Instead,
+ * another node has told us which members are still missing (`table->waiting_for`).  A member that
+ * is not on that list must be running. */
 static bool is_waiting(const struct status_table *table, const struct holdfast_member *member)
 {
     const cJSON *item;
@@ -211,12 +210,12 @@ int client_status(struct session *session, int argc, char **argv)
     (void)argc, (void)argv;
     if (session->call.timeout_ms == 0 || session->call.timeout_ms > NODE_TIMEOUT_MS)
         session->call.timeout_ms = NODE_TIMEOUT_MS;
-    /* Call holdfast_info, so that the library learns of all members, even those that are not among
-     * the endpoints.  With --only-endpoints we may not contact those extra members.  In that case
-     * ignore the member list, so that they are not shown as unreachable. */
+    /* holdfast_info also makes the library learn of members that are not among the endpoints. */
     struct holdfast_result *info = holdfast_info(session->db, &session->call);
     if (client_is_auth_error(info) || connect_is_foreign(info))
         return client_fail(session, info);
+    /* With --only-endpoints, ignore the member list.  Otherwise the members that we never ask would
+     * be shown as unreachable. */
     if (info->error == HOLDFAST_OK && info->n_members > 0 && !session->connect.only_endpoints)
         status_table.info = info;
     status_table.rows = cJSON_CreateArray();

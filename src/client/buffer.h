@@ -31,11 +31,13 @@ void buffer_base64(struct buffer *buffer, struct holdfast_bytes bytes);
 void param_add(struct buffer *target, const char *text);
 void param_bytes(struct buffer *target, const char *name, struct holdfast_bytes bytes);
 void param_optional(struct buffer *target, const char *name, struct holdfast_bytes bytes);
-/* Like param_bytes, but appends nothing if `bytes.data` is NULL.  Unlike param_optional, it does
- * append an empty value.  Use it for filters such as `key`: the node rejects an empty `key=`,
- * whereas dropping the filter would silently select more keys than the caller meant. */
+/* Appends `name=bytes`, percent-encoded, unless `bytes.data` is NULL.  Unlike param_optional, it
+ * also appends an empty value.
+ *
+ * Use it for filters such as `key`.  The node reports an empty filter as a mistake, whereas a
+ * request without the filter would silently select too many keys. */
 void param_if_set(struct buffer *target, const char *name, struct holdfast_bytes bytes);
-/* Zeroes a secret; unlike memset, the compiler cannot leave it out. */
+/* Zeroes `secret` in a way that the compiler cannot optimize away. */
 void wipe_secret(void *secret, size_t size);
 
 #endif

@@ -63,7 +63,7 @@ static int on_lookup(void *resolver, void *reserved, void *arg)
     return 1; /* A result other than 0 makes libcurl abort the transfer. */
 }
 
-static bool is_inherited(const struct sending *sending)
+static bool is_in_forked_child(const struct sending *sending)
 {
     return fork_is_inherited(sending->connection->generation);
 }
@@ -80,23 +80,21 @@ static bool is_for_sink(const struct sending *sending)
 }
 
 /* Passes a piece of the response body to the application's callbacks.  Returns `size`, or 0 to make
- * libcurl abort the transfer.
- *
- * The library normally makes fork() wait while a thread is inside libcurl (fork.h).  A callback
- * that called fork() would then wait for its own thread, so forks are allowed while the callbacks
- * run.  If a callback does fork, both processes may return here.  The child then aborts its copy of
- * the transfer. */
+ * libcurl abort the transfer. */
 static size_t write_to_sink(struct sending *sending, const char *data, size_t size)
 {
     const struct holdfast_sink *sink = sending->sink;
     struct exchange *exchange = sending->exchange;
+    /* fork() normally waits until no thread is inside libcurl (fork.h), and this thread is inside.
+     * Allow forks for now, or a callback that calls fork() would deadlock. */
     fork_allow();
     bool more = true;
     if (!exchange->sink_begun)
         more = sink->begin(sink->arg, &exchange->snapshot);
-    if (more && !is_inherited(sending))
+    if (more && !is_in_forked_child(sending))
         more = sink->data(sink->arg, data, size);
-    if (is_inherited(sending))
+    /* If a callback has forked, only the parent process continues the transfer. */
+    if (is_in_forked_child(sending))
         more = false;
     fork_block();
     exchange->sink_begun = true;
@@ -376,9 +374,9 @@ void exchange_run(struct holdfast *db, struct connection *connection, const stru
             curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)timeout_ms + request->wait_ms);
         } else {
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-            /* A download or a watch has no total timeout, and fails only after a long silence.  A
-             * node may send nothing for a while because it is serving other backups first.  So
-             * allow a silence at least as long as the call's timeout. */
+            /* A watch or a snapshot download has no total timeout, and fails only after a long
+             * silence.  Allow a silence at least as long as the call's timeout, because a download
+             * may have to wait at the node until other downloads have finished. */
             long wait_s = timeout_ms / 1000;
             curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME,
                              wait_s > SILENCE_MAX_S ? wait_s : SILENCE_MAX_S);

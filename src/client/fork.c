@@ -23,7 +23,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-/* A waiting transfer checks at least this often whether it was cancelled. */
+/* While a request waits for the network, it checks at least this often whether the application has
+ * cancelled it. */
 enum { POLL_MS = 1000 };
 
 /* These two locks keep a fork from happening while a thread is inside libcurl.  Threads hold
@@ -102,8 +103,8 @@ static void in_child(void)
             abandoned = idle;
         }
         db->n_idle = 0;
-        /* `db->done` lists the idempotency keys of finished writes, which a later write asks the
-         * cluster to forget.  The parent process will send that list, so clear the child's copy. */
+        /* Empty the child's copy of `db->done`, the list of idempotency keys that are no longer
+         * needed.  The parent process will report those keys to the cluster. */
         db->n_done = 0;
     }
     unlock_handles();

@@ -19,14 +19,15 @@ enum {
 };
 
 static pthread_once_t curl_once = PTHREAD_ONCE_INIT;
-static bool handles_forks;
+static bool has_fork_handlers;
 
 static void init_curl(void)
 {
-    /* If the process forks while pthread_once runs this function, the child runs it again.  The
-     * fork handlers must then not be registered twice. */
-    if (!handles_forks)
-        handles_forks = fork_init();
+    /* This function can run twice despite pthread_once: if another thread forks in the middle of
+     * it, pthread_once starts over in the child process.  So register the fork handlers only if the
+     * first run has not done so. */
+    if (!has_fork_handlers)
+        has_fork_handlers = fork_init();
     fork_block();
     curl_global_init(CURL_GLOBAL_DEFAULT);
     fork_allow();
@@ -96,7 +97,7 @@ enum holdfast_error holdfast_open(const char *endpoints, const struct holdfast_o
     buffer_text(&agent, "libholdfast/" PACKAGE_VERSION);
     db->user_agent = agent.data;
     pthread_once(&curl_once, init_curl);
-    if (agent.failed || !handles_forks)
+    if (agent.failed || !has_fork_handlers)
         return open_fail(db, HOLDFAST_NO_MEMORY, "out of memory", message);
     db->timeout_ms = o.timeout_ms == 0 ? DEFAULT_TIMEOUT_MS : o.timeout_ms;
     db->no_idempotency_keys = (o.flags & HOLDFAST_NO_IDEMPOTENCY_KEYS) != 0;

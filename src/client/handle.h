@@ -37,7 +37,8 @@ struct holdfast {
 
     /* The remaining members do not change after holdfast_open, and need no lock. */
     uint32_t timeout_ms;
-    bool no_idempotency_keys; /* True if the application passed HOLDFAST_NO_IDEMPOTENCY_KEYS. */
+    /* If true, a write has an idempotency key only if the application supplies one. */
+    bool no_idempotency_keys;
     size_t answer_max;
     char *user_agent;
     char *cacert, *cert, *key; /* The paths of the TLS files.  Each is NULL if it was not given. */

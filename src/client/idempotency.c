@@ -17,13 +17,14 @@
 #include <string.h>
 
 enum {
-    /* The cluster must remember a write's idempotency key for as long as the library may retry the
-     * write.  For a key that the library generates, it requests the call's timeout plus this
-     * margin.  The margin is short because a client that exits leaves its last keys in the cluster
+    /* A write tells the cluster how long to remember its idempotency key.  For a key that the
+     * library generates, that time is the call's timeout plus this margin, which covers all
+     * retries.  The margin is short, because the keys of a client that has exited take up space
      * until they expire. */
-    WINDOW_SLACK_S = 5 * 60,
-    /* The retention time that is requested for an idempotency key that the application supplied, or
-     * after an attempt with an unknown outcome.  The node caps it at its --idempotency-window. */
+    WINDOW_MARGIN_S = 5 * 60,
+    /* The longer time for which the cluster is asked to remember a key in two cases: the
+     * application supplied the key, or an attempt had an unknown outcome.  A node grants at most
+     * its --idempotency-window. */
     WINDOW_FULL_S = 7 * 24 * 3600,
 };
 
@@ -55,9 +56,9 @@ static void generate_key(char key[GENERATED_KEY_SIZE + 1])
         snprintf(key, GENERATED_KEY_SIZE + 1, "%016llx%016llx", bits[0], bits[1]);
 }
 
-/* Builds the Idempotency-Done header, which lists idempotency keys that the cluster may forget.
- * Moves up to DONE_PER_WRITE keys from `db->done` to `header`, separated by spaces.  The caller
- * holds `db->lock`. */
+/* Builds the Idempotency-Done header, which tells the cluster which idempotency keys are no longer
+ * needed.  Moves up to DONE_PER_WRITE keys from `db->done` to `header`, separated by spaces.  The
+ * caller holds `db->lock`. */
 static void take_done_keys(struct holdfast *db, char *header)
 {
     char *end = header;
@@ -80,7 +81,7 @@ const char *idempotency_begin(struct holdfast *db, const struct request *request
     out->is_generated = given == NULL;
     uint32_t timeout_s = timeout_ms / 1000 + request->wait_ms / 1000;
     bool expires_early = out->is_generated && timeout_s < WINDOW_FULL_S;
-    out->window_s = expires_early ? timeout_s + WINDOW_SLACK_S : WINDOW_FULL_S;
+    out->window_s = expires_early ? timeout_s + WINDOW_MARGIN_S : WINDOW_FULL_S;
     pthread_mutex_lock(&db->lock);
     if (given != NULL)
         strcpy(out->key, given);
@@ -110,9 +111,9 @@ enum idempotency_step idempotency_next_step(struct idempotency *key,
     return KEY_SEND_WITHOUT;
 }
 
-/* Returns true if `r`, the response to the last attempt, also settles earlier attempts whose
- * responses were lost.  The cluster stores each of the results below under the write's idempotency
- * key, and repeats it for every retry.  So an earlier attempt cannot have ended differently. */
+/* Returns true if `r` is a kind of result that the cluster stores under the write's idempotency
+ * key.  Every attempt of the write gets the same stored result.  So `r` is the write's true
+ * outcome, even if the responses to earlier attempts were lost. */
 static bool is_final(const struct holdfast_result *r)
 {
     return r->outcome == HOLDFAST_APPLIED || r->error == HOLDFAST_NOT_FOUND ||

@@ -355,8 +355,7 @@ static struct holdfast_result *request_lock(struct holdfast_lease *lease,
     return r;
 }
 
-/* Frees `lease`, and asks the cluster to revoke it.  Returns the cluster's response. */
-static struct holdfast_result *revoke_lease(struct holdfast_lease *lease)
+static struct holdfast_result *revoke_and_free_lease(struct holdfast_lease *lease)
 {
     char path[ID_SIZE + 16];
     struct holdfast *db = lease->db;
@@ -371,16 +370,16 @@ static struct holdfast_result *cancel_lock(struct holdfast_lease *lease,
                                            struct holdfast_result *response)
 {
     if (response->error == HOLDFAST_OK && read_grant(lease, response))
-        holdfast_result_free(revoke_lease(lease));
+        holdfast_result_free(revoke_and_free_lease(lease));
     else
         lease_free(lease);
     holdfast_result_free(response);
     return result_failure(HOLDFAST_CANCELLED, "the request for the lock was cancelled");
 }
 
-/* Reads one key of the lock `name`.  Returns the failure if the cluster is unavailable.  Otherwise
- * returns NULL, because the request for the lock reports any other error better. */
-static struct holdfast_result *check_cluster(struct holdfast *db, struct holdfast_bytes name)
+/* Tests whether the cluster is available, by sending it a cheap read.  Returns the failed result if
+ * the cluster is unavailable, and otherwise NULL. */
+static struct holdfast_result *probe_cluster(struct holdfast *db, struct holdfast_bytes name)
 {
     struct holdfast_range range = HOLDFAST_RANGE_INIT;
     struct buffer prefix = { 0 };
@@ -396,6 +395,8 @@ static struct holdfast_result *check_cluster(struct holdfast *db, struct holdfas
         r->error == HOLDFAST_TIMEOUT || r->error == HOLDFAST_BROKEN_ANSWER ||
         r->error == HOLDFAST_SHUTTING_DOWN || r->error == HOLDFAST_NO_MEMORY)
         return r;
+    /* Ignore any other error of this test read.  The caller sends the real lock request next, and
+     * reports that request's error. */
     holdfast_result_free(r);
     return NULL;
 }
@@ -410,7 +411,7 @@ struct holdfast_result *holdfast_lock(struct holdfast *db, struct holdfast_bytes
         return result_no_memory(HOLDFAST_NOT_APPLIED);
     uint64_t begun_ms = monotonic_ms(), wait_ms = lease->options.wait_ms, left_ms = wait_ms;
     bool may_hang_silently = wait_ms == HOLDFAST_WAIT_FOREVER && lease->options.retrying == NULL;
-    struct holdfast_result *unavailable = may_hang_silently ? check_cluster(db, name) : NULL;
+    struct holdfast_result *unavailable = may_hang_silently ? probe_cluster(db, name) : NULL;
     if (unavailable != NULL) {
         lease_free(lease);
         return unavailable;
@@ -445,7 +446,7 @@ struct holdfast_result *holdfast_lease_close(struct holdfast_lease *lease)
     stop_threads(lease);
     pthread_join(lease->watchdog, NULL);
     pthread_join(lease->renewer, NULL);
-    return revoke_lease(lease);
+    return revoke_and_free_lease(lease);
 }
 
 const char *holdfast_lease_id(const struct holdfast_lease *lease)

@@ -253,8 +253,9 @@ void nodes_learn(struct nodes *nodes, const char *url)
 {
     if (find_node(nodes, url) != NULL)
         return;
-    /* Take the slot with the lowest id.  That is a free slot (id 0) if there is one, and otherwise
-     * the member that was learned longest ago, which is the most likely to have left. */
+    /* Take a free slot if there is one.  Otherwise replace the oldest entry, whose node is the most
+     * likely to have left the cluster.  The lowest `id` finds both, because `id` is a sequence
+     * number that starts at 1, and a free slot has 0. */
     struct known_node *slot = NULL;
     for (uint32_t i = nodes->n_endpoints; i < HOLDFAST_NODES_MAX; i++) {
         if (slot == NULL || nodes->slots[i].id < slot->id)
@@ -319,20 +320,20 @@ bool nodes_pick(const struct nodes *nodes, const struct round *round, bool leade
         memcpy(out, nodes->leader, HOLDFAST_URL_MAX);
         return true;
     }
-    /* Prefer nodes that have not failed recently, and among those the one that answered last.  In a
-     * tie, the node in the lowest slot wins. */
+    /* Prefer nodes that have not failed recently, and among those the one that sent the most recent
+     * response.  In a tie, the node in the lowest slot wins. */
     const struct known_node *best = NULL;
     int best_rank = 0;
     for (uint32_t i = 0; i < HOLDFAST_NODES_MAX; i++) {
         const struct known_node *node = &nodes->slots[i];
         if (node->id == 0 || round_has(round, node->url))
             continue;
-        enum { RANK_ANSWERED_LAST = 1, RANK_NOT_FAILED = 2 };
+        enum { RANK_MOST_RECENT_RESPONSE = 1, RANK_NOT_FAILED = 2 };
         int rank = 0;
         if (node->avoid_until_ms <= now_ms)
             rank += RANK_NOT_FAILED;
         if (node->id == nodes->preferred)
-            rank += RANK_ANSWERED_LAST;
+            rank += RANK_MOST_RECENT_RESPONSE;
         if (best == NULL || rank > best_rank) {
             best = node;
             best_rank = rank;

@@ -1,7 +1,7 @@
 /* nodes.h - the nodes that a client handle knows, which of them leads, and which to ask next.
  *
- * Hold the handle's lock when calling a function that takes `struct nodes`, unless the function
- * reads only fields that never change. */
+ * Hold the handle's lock when calling a function that takes `struct nodes`.  Only nodes_init and
+ * nodes_may_send need no lock. */
 #ifndef CLIENT_NODES_H
 #define CLIENT_NODES_H
 
@@ -51,8 +51,11 @@ bool nodes_init(struct nodes *nodes, const char *endpoints, bool tls,
 /* Returns false, with a message in `why`, if a request to `url` would send the token to another
  * machine in plain text. */
 bool nodes_may_send(const struct nodes *nodes, const char *url, char why[HOLDFAST_MESSAGE_MAX]);
-/* Checks the URL `text`, which came in a response of the node `from` and is therefore not trusted.
- * If requests may go there, writes it to `out` as "scheme://host:port" and returns true. */
+/* Decides whether requests may go to the URL `text`, which the node `from` has sent in a response.
+ * If so, writes the URL to `out` as "scheme://host:port" and returns true.
+ *
+ * The URL of a known node is accepted.  Any other URL is refused if `only_endpoints` is set, if it
+ * would expose the token, or if it is a loopback address and `from` is another machine. */
 bool nodes_accept(const struct nodes *nodes, const char *from, const char *text,
                   char out[HOLDFAST_URL_MAX]);
 /* Adds a member to the known nodes.  `url` must have passed nodes_accept. */

@@ -30,17 +30,19 @@ struct request {
     bool is_write;
     /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
     bool takes_timeout;
-    /* How long the node may wait for a transaction's comparisons to become true, or for a pop to
-     * find a key (?wait=), or 0.  The call's timeout starts only after this time.  A retry asks
-     * only for the part of this time that is left. */
+    /* The value of ?wait=, or 0 for none: how long the node may wait for a transaction's
+     * comparisons to become true, or for a key to pop.  It is added to the call's timeout.  It is
+     * the total for all attempts, so a retry sends only the remainder. */
     uint32_t wait_ms;
     /* True if the caller wants the raw response.  The body then need not be JSON, and an error
-     * response is returned to the caller instead of causing a retry on another node.  (The refusal
-     * of a witness, which has no data, is still retried.) */
+     * response is returned to the caller instead of causing a retry on another node.  Exception: if
+     * a witness refuses the request because it stores no data, another node is still tried. */
     bool wants_raw_response;
     bool wants_leader;
     bool works_without_leader; /* True if even a node without a leader can serve the request. */
-    bool is_stream; /* True if the request must not be retried once `sink` has received data. */
+    /* True if the response is a stream of events, as for a watch.  Once the stream has begun, the
+     * request is not retried. */
+    bool is_stream;
     /* If not NULL, the body of a 200 response is passed to these callbacks instead of being kept in
      * memory. */
     const struct holdfast_sink *sink;

@@ -330,9 +330,6 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
     struct buffer body = { 0 };
     if (revert != NULL)
         memcpy(&r, revert, revert->size < sizeof(r) ? revert->size : sizeof(r));
-    /* The server takes an empty prefix to mean all keys.  To prevent accidents, the caller must ask
-     * for that with `all`.  A key or prefix that is empty but not NULL counts as set here, so that
-     * the checks below refuse it. */
     bool is_key = r.key.data != NULL || r.key.size > 0;
     bool is_prefix = r.prefix.data != NULL || r.prefix.size > 0;
     bool has_one_selection = r.all ? !is_key && !is_prefix : is_key != is_prefix;
@@ -342,6 +339,8 @@ struct holdfast_result *holdfast_revert(struct holdfast *db, const struct holdfa
             "a revert needs one of a key, a prefix and `all`, and a revision or a time");
     if (is_key && !key_is_valid(r.key))
         return refuse_key(r.key);
+    /* Refuse an empty prefix, which would revert all keys and may be an accident.  A caller that
+     * means all keys must set `all`. */
     if (is_prefix && !key_is_valid(r.prefix))
         return refuse_prefix(r.prefix, "the member `all`");
     if (r.all)
@@ -456,9 +455,9 @@ static bool takes_extras(const struct holdfast_op *op)
 
 static void add_extras(struct buffer *body, const struct holdfast_op_extras *extras)
 {
-    /* A pop with `to` leaves the item in its queue and only records it as taken, but a pop without
-     * `to` deletes the item.  So never omit a `to` that is set but empty.  Send it, and the node
-     * will refuse the request. */
+    /* `to` is a key prefix.  It makes a pop keep the item, and write a "taken" marker under that
+     * prefix.  Send even an empty `to`, which the node refuses.  If we omitted it, the pop would
+     * delete an item that the caller wanted to keep. */
     if (extras->to.data != NULL)
         buffer_json_bytes(body, "to", extras->to);
     if (extras->delimiter.data != NULL)
@@ -649,11 +648,12 @@ static struct holdfast_result *get_document(struct holdfast *db, const char *pat
 {
     struct holdfast_call c = request_call_with_defaults(call);
     struct buffer target = { 0 };
-    /* For paths under /cluster/, prefer nodes that have a leader, because a node without one knows
-     * little about the other members. */
+    /* The paths under /cluster/ describe the members.  A node without a leader knows little about
+     * them, so prefer to ask a node that has a leader. */
+    bool prefers_node_with_leader = strncmp(path, "/cluster/", 9) == 0;
     struct request request = { .method = "GET",
                                .wants_raw_response = wants_raw_response,
-                               .works_without_leader = strncmp(path, "/cluster/", 9) != 0 };
+                               .works_without_leader = !prefers_node_with_leader };
     /* For these paths the server reads replicated data, and may have to wait for a leader.  So tell
      * the server how long this call will wait. */
     request.takes_timeout = strncmp(path, "/auth/", 6) == 0 || strncmp(path, "/leases", 7) == 0 ||

@@ -282,9 +282,8 @@ static int compare_bytes(const void *a, const void *b)
     return x->size < y->size ? -1 : 1;
 }
 
-/* Appends the prefixes of the JSON object `list` to the result's array `prefixes`, which the caller
- * has allocated large enough.  The node sends them in two arrays, one as text and one in base64, so
- * they are sorted again here. */
+/* Appends the prefixes in the JSON object `list` to the result's array `prefixes`.  The caller has
+ * made that array large enough. */
 static bool read_prefixes(struct result *result, const cJSON *list)
 {
     struct holdfast_result *r = &result->public;
@@ -299,6 +298,7 @@ static bool read_prefixes(struct result *result, const cJSON *list)
         !decode_array(result, tree_get(list, "prefixes_b64"), true,
                       out + cJSON_GetArraySize(texts)))
         return false;
+    /* The prefixes came in two separate arrays, text and base64.  Sort them into one order. */
     qsort(out, n, sizeof *out, compare_bytes);
     r->n_prefixes += n;
     return true;

@@ -1,4 +1,5 @@
-/* response_parser.h - parses the JSON of responses into results. */
+/* response_parser.h - turns the JSON that a node sends into the struct holdfast_result that the
+ * application gets.  Error responses and watch events are parsed here too. */
 #ifndef CLIENT_RESPONSE_PARSER_H
 #define CLIENT_RESPONSE_PARSER_H
 

@@ -35,8 +35,9 @@ void result_save(struct result *result, struct result *before);
  * other.  `before` is the earlier result, from result_save.  For example, the response "no leader"
  * from one node is more informative than a refused connection to the next node. */
 void result_prefer_response(struct result *result, struct result *before);
-/* Returns the pointer that the application gets.  If `result` is NULL or memory ran out while it
- * was filled, frees it and returns a static HOLDFAST_NO_MEMORY result instead. */
+/* Returns `&result->public`, for the application.  If memory ran out while `result` was filled,
+ * frees `result` and returns a static HOLDFAST_NO_MEMORY result.  A NULL `result` also yields
+ * HOLDFAST_NO_MEMORY. */
 struct holdfast_result *result_finish(struct result *result);
 /* Returns a static HOLDFAST_NO_MEMORY result with this outcome.  holdfast_result_free ignores such
  * a result. */

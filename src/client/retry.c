@@ -30,8 +30,8 @@
 #include <string.h>
 
 enum {
-    /* Before a request, the client may check a node with GET /readyz.  In the first pass over the
-     * nodes, the timeout of that check lies between these two bounds. */
+    /* Before a request, the client may check a node with GET /readyz.  The initial timeout of that
+     * check is a tenth of the call's remaining time, clamped to these bounds. */
     READY_CHECK_MIN_MS = 250,
     READY_CHECK_MAX_MS = 1000,
     /* A TLS connection gets at least this long to be set up, if the deadline allows.  Giving up
@@ -69,8 +69,8 @@ struct call {
     /* The only node that may be asked, if the application named one.  Otherwise NULL. */
     const char *only_node;
     uint64_t deadline_ms;
-    /* For a request with ?wait=, such as a pop from an empty queue, the time at which the node
-     * stops waiting.  The call's timeout counts from this time.  0 for other requests. */
+    /* The time until which the node may hold a long-polling request (?wait=), such as a pop from an
+     * empty queue.  `deadline_ms` is this time plus the call's timeout.  0 for other requests. */
     uint64_t wait_until_ms;
     /* A time shortly before the deadline.  From then on, the request is sent even to nodes that
      * report that they are not ready. */
@@ -113,10 +113,11 @@ static void extend_deadline_by_lookup(struct call *call, uint64_t lookup_ms)
 /* Updates the handle's list of nodes after a request to `node`: whether that node responded, and
  * which node is the leader.  If the response is a redirect, stores its target in `call->next`.
  *
- * Pass true for `ready` if a response other than 503 proves that `node` can serve requests.  The
- * client then skips the readiness check (GET /readyz) of that node for a while. */
+ * `shows_readiness` is true if the request was GET /readyz, or if the response names a leader.
+ * Unless the status is 503, `node` then counts as ready, and is not asked GET /readyz for a
+ * while. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
-                       bool ready)
+                       bool shows_readiness)
 {
     struct holdfast *db = call->db;
     char url[HOLDFAST_URL_MAX];
@@ -131,7 +132,7 @@ static void learn_from(struct call *call, const char *node, const struct exchang
         if (exchange->status == 503)
             nodes_on_failure(&db->nodes, node, now);
         else
-            nodes_on_response(&db->nodes, node, ready, now);
+            nodes_on_response(&db->nodes, node, shows_readiness, now);
         if (nodes_accept(&db->nodes, node, exchange->leader, url))
             nodes_set_leader(&db->nodes, url);
         else if (strcmp(db->nodes.leader, node) == 0)
@@ -292,11 +293,16 @@ static bool has_single_node(struct call *call)
 static bool accepts_unready_node(const struct call *call, uint64_t now)
 {
     const struct request *request = call->request;
-    /* A node without a leader would keep most requests waiting until their ?timeout= expires, so
-     * those go to an unready node only near the deadline.  A request without that parameter is
-     * answered at once, so it may go there as soon as one pass over all nodes has failed. */
-    return request->works_without_leader || now >= call->last_resort_ms ||
-           (!request->takes_timeout && call->rounds > 0);
+    if (request->works_without_leader)
+        return true;
+    bool is_deadline_near = now >= call->last_resort_ms;
+    /* A request that waits for a leader could spend all of the call's time on an unready node.  So
+     * send it there only as a last resort. */
+    bool waits_for_leader = request->takes_timeout;
+    if (waits_for_leader)
+        return is_deadline_near;
+    bool have_all_nodes_failed = call->rounds > 0;
+    return is_deadline_near || have_all_nodes_failed;
 }
 
 /* Records in the result why `node` failed its readiness check.  If the result already has an HTTP
@@ -627,12 +633,13 @@ static bool call_init(struct call *call, const struct holdfast_call *asked,
     return call->connection != NULL;
 }
 
-/* Removes a cancelled lock request from the lock's queue, where an earlier attempt may still be
- * waiting.  To do so, it sends the request again with the same idempotency key and no wait time.
- * The node then drops the request from the queue.  The response becomes the call's result. */
+/* Takes a cancelled call out of the queue of waiters for a lock.  The node's response becomes the
+ * call's result. */
 static void withdraw(struct call *call)
 {
     struct request request = *call->request;
+    /* Repeat the lock request with a URL that says not to wait.  The node finds the waiter by the
+     * unchanged Idempotency-Key header, and removes it from the queue. */
     request.target = request.cancel->target;
     request.cancel = NULL;
     struct call last = { .db = call->db,
@@ -658,10 +665,10 @@ void call_run(struct holdfast *db, const struct request *request, const struct h
     if (call.key.outcome_unknown && result->public.error != HOLDFAST_OK && !is_inherited(&call) &&
         request_is_cancelled(request))
         withdraw(&call);
-    /* One of the application's callbacks has forked during this call, and this process is the
-     * child.  The connection and the idempotency key belong to the parent, so do not give them back
-     * to the handle. */
     if (is_inherited(&call)) {
+        /* One of the application's callbacks has forked during this call, and we are the child.
+         * The connection and the idempotency key belong to the parent, so do not give them back to
+         * `db`. */
         result_error(result, HOLDFAST_FORKED, "the call continues in the parent process only");
         result->public.outcome = request->is_write ? HOLDFAST_UNKNOWN : HOLDFAST_NOT_APPLIED;
         wipe_secret(call.key.token, sizeof(call.key.token));

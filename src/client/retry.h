@@ -8,9 +8,11 @@
 
 #include <holdfast/client.h>
 
-/* Sends the request, with retries, and fills the members that every result has, such as `error`,
- * `outcome`, `message` and `json`.  `error` is HOLDFAST_OK only after a 2xx response that looks
- * like Holdfast's. */
+/* Sends the request, with retries, and fills the fields that every result has, such as `error`,
+ * `outcome`, `message` and `json`.
+ *
+ * `error` is HOLDFAST_OK only after a 2xx response whose body is a JSON object.  If the request has
+ * `sink` or `wants_raw_response` set, the response may have any body. */
 void call_run(struct holdfast *db, const struct request *request, const struct holdfast_call *call,
               struct result *result);
 /* Adds the cluster members listed in `info` to the nodes that `db` knows.  `info` is a parsed

@@ -47,8 +47,7 @@ struct watching {
     bool received;  /* True if at least one line of the current response has arrived. */
     bool stopped;   /* True if the application's callback has ended the watch. */
     bool malformed; /* True if a line of the current response could not be understood. */
-    /* True if memory ran out or a line's events could not be read.  The watch then ends with
-     * HOLDFAST_NO_MEMORY. */
+    /* True if the watch must end with HOLDFAST_NO_MEMORY. */
     bool failed;
     struct buffer line;
     /* The events of one revision may span several lines of the response.  These are the events

@@ -121,7 +121,7 @@ static void run_query(void *query)
     find_addresses(query, 0);
 }
 
-static bool is_hinted(const struct dial *dial, const struct socket_address *address)
+static bool is_previous_address(const struct dial *dial, const struct socket_address *address)
 {
     return address->size == dial->hint.remote.size &&
            memcmp(&address->storage, &dial->hint.remote.storage, address->size) == 0;
@@ -132,21 +132,21 @@ static void add_attempt(struct dial *dial, const struct socket_address *address)
     dial->attempts[dial->n_attempts++] = (struct attempt){ .dial = dial, .remote = *address };
 }
 
-/* Adds a connection attempt for each address that the DNS lookup has found.  The list is rotated so
- * that the address used last time (the hint) comes last.  If that address worked last time, it has
- * already been tried, before the lookup.  If it failed last time, it is the least promising. */
+/* Adds a connection attempt for each address that the DNS lookup has found. */
 static void add_found(struct dial *dial, const struct query *query)
 {
+    /* Rotate the list so that the address of the previous connection comes last.  If that address
+     * is dead, it then does not delay the others. */
     unsigned first = 0;
     for (unsigned i = 0; i < query->n; i++)
-        if (is_hinted(dial, &query->found[i]))
+        if (is_previous_address(dial, &query->found[i]))
             first = i + 1;
     for (unsigned i = 0; i < query->n; i++) {
         const struct socket_address *address = &query->found[(first + i) % query->n];
-        /* If the hinted address worked last time, an attempt to connect to it began before the name
-         * lookup.  Do not add a duplicate while that attempt is pending.  If the attempt has
-         * failed, retry: the host may have come up during the lookup. */
-        if (!is_hinted(dial, address) || dial->n_pending == 0)
+        /* The previous connection's address may have been tried without waiting for DNS.  Do not
+         * add it again while that attempt is pending. */
+        bool is_being_tried = is_previous_address(dial, address) && dial->n_pending != 0;
+        if (!is_being_tried)
             add_attempt(dial, address);
     }
     if (query->error != 0)

@@ -228,10 +228,10 @@ static void on_readable(evutil_socket_t fd, short what, void *arg)
         read_socket(connection);
         return;
     }
+    /* A stranger is a connection that is not yet trusted.  It must wait in a queue for its turn to
+     * be read (stranger_queue.h). */
     event_del(connection->readable);
-    /* A connection that is not yet trusted is not read here, but later from a queue
-     * (stranger_queue.h).  It may be queued already, because a timeout can re-enable `readable`
-     * while the connection is in the queue. */
+    /* The connection may be queued already, if connection_resume_reading has re-added the event. */
     if (connection->stranger.is_waiting)
         return;
     connection->queued_ms = connection->server->now_ms;
@@ -263,24 +263,24 @@ void connection_stop_throttling(struct connection *connection)
     bufferevent_priority_set(connection->bev, server->priority);
 }
 
-/* We read the socket ourselves when `readable` fires, so disable the bufferevent's reading, which
- * evhttp may have enabled.
- *
- * Add our event first, to save system calls.  In the opposite order, libevent would remove the
- * socket from the epoll set, and then add it again. */
 void connection_resume_reading(struct connection *connection)
 {
     event_add(connection->readable, NULL);
+    /* Only our `readable` event may read the socket, so turn off the bufferevent's own reading.  Do
+     * this after event_add.  In the other order, libevent would remove the socket from epoll and
+     * add it again, which costs system calls. */
     bufferevent_disable(connection->bev, EV_READ);
 }
 
-/* Do not install evhttp's write callback, which ends whichever request is current.  With TLS,
- * libevent defers write callbacks.  So the callback for the response to request A could run after
- * request B has begun, and would end B. */
 void connection_let_evhttp_read(struct connection *connection, bool allowed)
 {
     const struct evhttp_callbacks *evhttp = &connection->evhttp;
-    bufferevent_setcb(connection->bev, allowed ? evhttp->on_read : NULL, NULL, evhttp->on_event,
+    bufferevent_data_cb read_callback = allowed ? evhttp->on_read : NULL;
+    /* Leave out evhttp's write callback, which ends whichever request is current.  With TLS,
+     * libevent defers write callbacks.  So the callback for one response could run after the next
+     * request has begun, and would end that request. */
+    bufferevent_data_cb write_callback = NULL;
+    bufferevent_setcb(connection->bev, read_callback, write_callback, evhttp->on_event,
                       connection->evcon);
 }
 
@@ -349,8 +349,6 @@ static void log_handshake_failure(struct connection *connection, const char *why
     server->handshakes_failed = 0;
 }
 
-/* Sends TLS's close_notify if the handshake had finished.  Otherwise logs why the handshake
- * failed. */
 static void close_tls(struct connection *connection)
 {
     char why[128];
@@ -358,7 +356,8 @@ static void close_tls(struct connection *connection)
         tls_close_notify(connection->bev);
         return;
     }
-    if (tls_explain_error(connection->bev, connection->tls_error, why, sizeof why))
+    bool is_plain_text = tls_explain_error(connection->bev, connection->tls_error, why, sizeof why);
+    if (is_plain_text)
         reply_to_plain_http(connection->fd);
     if (why[0] != '\0')
         log_handshake_failure(connection, why);

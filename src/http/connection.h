@@ -37,8 +37,8 @@ struct connection *connection_new(struct http_server *server, int fd, struct soc
 /* Reads the connection's socket once.  The queue of connections that are not yet trusted
  * (stranger_queue.h) calls this function when the connection's turn has come. */
 void connection_read_queued(void *connection);
-/* Lifts the limits on connections that are not yet trusted (stranger_queue.h).  From now on the
- * socket is read as soon as it is readable, at the server's normal priority. */
+/* Marks this connection as trusted.  From now on its socket is read as soon as it is readable, at
+ * the server's normal priority, instead of waiting in the queue of stranger_queue.h. */
 void connection_stop_throttling(struct connection *connection);
 void connection_set_phase(struct connection *connection, enum phase phase);
 /* Allows or forbids libevent's HTTP parser (evhttp) to read the connection's input, by setting or
@@ -61,8 +61,8 @@ void connection_take_over(struct connection *connection, bufferevent_data_cb on_
 void connection_drain(struct connection *connection);
 /* Returns the number of bytes that wait in the connection's output buffer. */
 size_t connection_unsent(const struct connection *connection);
-/* Sets how many bytes of large request bodies and responses the connection holds, and updates the
- * server's memory budget. */
+/* Records that the connection now buffers `bytes` bytes of requests and responses, and updates the
+ * server's memory budget by the difference. */
 void connection_set_buffered(struct connection *connection, size_t bytes);
 /* Assigns the connection to `client`.  From now on, the connection and its buffered bytes count
  * against that client's share of the server's limits. */

@@ -5,8 +5,9 @@
 
 #include <event2/bufferevent.h>
 
-/* Like http_write_now, which leaves a large output to libevent.  This function tries to write an
- * output of any size at once, unless the connection uses TLS. */
+/* Tries to write the output of `bev` to the socket now.  libevent later sends whatever remains.
+ * Without TLS, the write is tried however large the output is.  With TLS, a large output is left
+ * entirely to libevent. */
 void direct_write_all(struct bufferevent *bev);
 
 #endif

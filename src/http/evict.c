@@ -4,8 +4,8 @@
  * ones is already bounded by the limit on connections.
  *
  * At a limit, the server closes connections of the client that uses the most connections or bytes
- * (the "victim", see budget.h), and of any client that uses nearly as much.  `enum stage` says
- * which kinds of connection are closed first.  docs/internals/FAIRNESS.md has the rules. */
+ * (the "victim", see budget.h), and of any client that uses nearly as much.  `enum candidate_kind`
+ * says which kinds of connection are closed first.  docs/internals/FAIRNESS.md has the rules. */
 #include "evict.h"
 
 #include "connection.h"
@@ -67,7 +67,7 @@ static void record_overload(struct http_server *server, enum overload limit)
 
 /* To free resources, the server evicts (closes) connections.  These are the kinds of connections,
  * in the order in which it tries to close them. */
-enum stage {
+enum candidate_kind {
     IDLE, /* Connections of clients that have made no progress for `evict_after_ms`. */
     /* Connections that are transferring a request or a response, and HTTP/2 connections.  They are
      * closed only during a flood of new connections, or when the memory budget is exceeded. */
@@ -79,8 +79,8 @@ enum stage {
     /* Connections whose request has been with the handler for a long time.  The server asks the
      * handler to answer the request early, so that the connection can close. */
     WAITING,
-    /* All other connections.  They close after their next response, so that new clients do not wait
-     * in the listen backlog for ever. */
+    /* All other connections.  Evicting one is the last resort, and takes effect only after its next
+     * response. */
     BUSY,
 };
 
@@ -110,17 +110,16 @@ static bool is_worth_evicting(const struct connection *c, const struct shortage 
     if ((c->client & CLIENT_AUTHENTICATED_BIT) != (victim->client & CLIENT_AUTHENTICATED_BIT))
         return false;
     struct budget *budget = needs_bytes ? c->server->byte_budget : &c->server->connection_budget;
-    /* Example: the victim uses 100, and 30 must be freed.  Then every client that uses 70 or more
-     * qualifies.  The threshold is never below half of what the victim uses. */
     uint64_t victim_loses = MIN(victim->excess, victim->held / 2);
-    return budget_held(budget, c->client) >= victim->held - victim_loses;
+    uint64_t victim_keeps = victim->held - victim_loses;
+    /* Evicting `c` is fair if its client holds at least as much as the victim will have left. */
+    return budget_held(budget, c->client) >= victim_keeps;
 }
 
-/* Scores a connection as a candidate for eviction.  `stage` is the kind of connection that evict()
- * is currently trying to close.  evict() closes the connections whose score exceeds half of the
- * highest score, oldest first.  A connection with the score 0 is never closed. */
+/* Returns how good a candidate for eviction `c` is: the higher the score, the better.  Returns 0 if
+ * `c` is not of the given `kind`, or is not worth evicting. */
 static uint64_t score_of(const struct connection *c, const struct shortage *shortage,
-                         enum stage stage)
+                         enum candidate_kind kind)
 {
     uint64_t idle = idle_ms(c) >= c->server->config.evict_after_ms ? idle_ms(c) : 0;
     bool handling = c->phase == PHASE_HANDLING;
@@ -132,21 +131,21 @@ static uint64_t score_of(const struct connection *c, const struct shortage *shor
         [WAITING] = handling && c->request != NULL && !c->cancelled ? idle : 0,
         [BUSY] = c->closes_after_response ? 0 : 1,
     };
-    return scores[stage] > 0 && is_worth_evicting(c, shortage) ? scores[stage] : 0;
+    return scores[kind] > 0 && is_worth_evicting(c, shortage) ? scores[kind] : 0;
 }
 
-/* Closes the connection now, or arranges that it closes after its next response.  In the stage
- * WAITING, the handler is first asked to answer the pending request early.  Returns false if the
+/* Closes the connection now, or arranges that it closes after its next response.  For a WAITING
+ * connection, the handler is first asked to answer the pending request early.  Returns false if the
  * handler declines. */
-static bool evict_connection(struct connection *c, enum stage stage)
+static bool evict_connection(struct connection *c, enum candidate_kind kind)
 {
     struct http_server *server = c->server;
-    if (stage == WAITING) {
+    if (kind == WAITING) {
         if (!server->config.cancel(server->arg, c->request, HTTP_CONNECTION_NEEDED))
             return false;
         c->cancelled = true;
         c->head.close = true;
-    } else if (stage == BUSY) {
+    } else if (kind == BUSY) {
         c->closes_after_response = true;
     } else {
         connection_abort(c);
@@ -154,22 +153,24 @@ static bool evict_connection(struct connection *c, enum stage stage)
     return true;
 }
 
-/* Closes connections of the kind `stage`, such as IDLE ones.  Stops after `shortage.n` connections.
- * If `shortage.n` is 0, stops once the memory in use is back within its budget.  Returns false if
- * no connection qualifies. */
-static bool evict(struct http_server *server, struct shortage shortage, enum stage stage)
+/* Closes connections of one kind, such as IDLE, to relieve `shortage`.  Returns false if no
+ * connection qualifies. */
+static bool evict(struct http_server *server, struct shortage shortage, enum candidate_kind kind)
 {
     uint64_t highest = 0;
     struct connection *c, *next;
     TAILQ_FOREACH (c, &server->connections, entry)
-        highest = MAX(score_of(c, &shortage, stage), highest);
+        highest = MAX(score_of(c, &shortage, kind), highest);
+    /* Evict the oldest connections first.  They are at the head of the list. */
     for (c = TAILQ_FIRST(&server->connections); c != NULL && highest > 0; c = next) {
         next = TAILQ_NEXT(c, entry);
-        if (score_of(c, &shortage, stage) <= highest / 2 || !evict_connection(c, stage))
+        bool is_good_candidate = score_of(c, &shortage, kind) > highest / 2;
+        if (!is_good_candidate || !evict_connection(c, kind))
             continue;
         server->stats.connections_evicted++;
         record_overload(server, shortage.limit);
-        if (shortage.n == 0) {
+        bool stops_within_memory_limit = shortage.n == 0;
+        if (stops_within_memory_limit) {
             shortage.victim = budget_victim(server->byte_budget);
             if (shortage.victim.excess == 0)
                 break;
@@ -182,23 +183,33 @@ static bool evict(struct http_server *server, struct shortage shortage, enum sta
     return highest > 0;
 }
 
-/* If an IP address floods the server with unauthenticated connections while an authenticated client
- * is connected, closes the oldest connections of that address.  Otherwise returns false.
- *
- * Authenticated clients can leave as little as 1/8 of the connection limit to anonymous ones.  One
- * address can easily fill that share, and new clients are then stuck in the listen backlog.  So its
- * connections are closed without waiting until they have been idle for `evict_after_ms`.  The newer
- * half stay open, because they may be about to present a token. */
-static bool evict_flood(struct http_server *server, struct shortage shortage)
+static bool has_authenticated_client(const struct http_server *server)
 {
     const struct connection *c;
-    if ((shortage.victim.client & CLIENT_AUTHENTICATED_BIT) || shortage.victim.held < FLOOD_MIN)
-        return false;
-    shortage.n = (uint32_t)MIN(shortage.n, shortage.victim.held / 2);
     TAILQ_FOREACH (c, &server->connections, entry)
         if (c->client & CLIENT_AUTHENTICATED_BIT)
-            return evict(server, shortage, TRANSFERRING);
+            return true;
     return false;
+}
+
+/* Closes the oldest connections of an IP address that floods the server with unauthenticated
+ * connections.  Returns false if it closes none.
+ *
+ * A flood keeps new clients stuck in the listen backlog.  So this function does not wait until the
+ * connections have been idle for `evict_after_ms`. */
+static bool evict_flood(struct http_server *server, struct shortage shortage)
+{
+    if ((shortage.victim.client & CLIENT_AUTHENTICATED_BIT) || shortage.victim.held < FLOOD_MIN)
+        return false;
+    /* Anonymous clients get only the connections that authenticated clients leave over, which may
+     * be just 1/8 of the limit.  One address can easily take all of those.  With no authenticated
+     * client, anonymous clients have the whole limit, so there is no need to hurry. */
+    if (!has_authenticated_client(server))
+        return false;
+    /* Close at most half of the address's connections.  evict() begins with the oldest, so it
+     * spares the newest, which may be about to present a token. */
+    shortage.n = (uint32_t)MIN(shortage.n, shortage.victim.held / 2);
+    return evict(server, shortage, TRANSFERRING);
 }
 
 static bool has_strangers(const struct http_server *server)
@@ -217,17 +228,14 @@ void evict_for_connections(struct http_server *server)
     struct shortage shortage = { .limit = OVERLOAD_CONNECTIONS,
                                  .victim = budget_victim(&server->connection_budget),
                                  .n = server->config.connections_max / EVICT_BATCH_DIVISOR + 1 };
-    /* `excess` is the number of connections that would have to be freed.  That is unknown, because
-     * we cannot see how many clients wait in the listen backlog, so use the maximum.  The effect:
-     * if the largest client has 100 connections, any client with 50 or more may lose some.
-     * `shortage.n` still limits how many are closed. */
+    /* We cannot see how many new clients wait in the listen backlog, so treat the excess demand as
+     * unlimited.  `shortage.n` still limits how many connections are closed. */
     shortage.victim.excess = UINT64_MAX;
     if (evict(server, shortage, IDLE) || evict_flood(server, shortage) ||
         evict(server, shortage, STREAMING))
         return;
-    /* Close idle connections of cluster members only if no unidentified connection (`is_stranger`)
-     * is open.  An unidentified connection will soon count as idle, and can then be closed
-     * instead. */
+    /* Spare the cluster members' connections while any untrusted connection (a stranger) is open.
+     * The stranger will soon qualify as IDLE, and should be closed first. */
     if (!has_strangers(server) && evict(server, shortage, IDLE_MEMBERS))
         return;
     if (server->config.cancel != NULL)
@@ -261,20 +269,17 @@ bool evict_for_bytes(struct connection *connection, size_t bytes)
 
 void evict_to_memory_limit(struct http_server *server)
 {
-    for (enum stage stage = IDLE; stage <= TRANSFERRING; stage++) {
+    for (enum candidate_kind kind = IDLE; kind <= TRANSFERRING; kind++) {
         struct shortage shortage = { .limit = OVERLOAD_BUFFERS,
                                      .victim = budget_victim(server->byte_budget) };
         if (shortage.victim.excess > 0)
-            evict(server, shortage, stage);
+            evict(server, shortage, kind);
     }
 }
 
 /* Returns true if a period of QUIET_MS has just ended with few requests, but at least one.  That is
- * a good time to return free memory to the system, because a quiet server will not need it again
- * soon.
- *
- * A completely idle period leaves nothing new to return.  But a single request, such as a delete of
- * many keys, can leave much free memory behind. */
+ * a good time to give free memory back to the system, because a quiet server will not need it
+ * soon. */
 static bool was_quiet(struct http_server *server)
 {
     uint64_t requests = server->stats.requests - server->period_requests;
@@ -282,7 +287,10 @@ static bool was_quiet(struct http_server *server)
         return false;
     server->period_ms = server->now_ms;
     server->period_requests = server->stats.requests;
-    return requests > 0 && requests < QUIET_REQUESTS;
+    /* With no requests at all, there is no newly freed memory to give back.  A single request is
+     * enough, because a delete of many keys can free a lot. */
+    bool may_have_freed_memory = requests > 0;
+    return may_have_freed_memory && requests < QUIET_REQUESTS;
 }
 
 /* Returns free heap memory to the system when a burst of requests has ended, or when traffic is

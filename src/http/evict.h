@@ -8,8 +8,8 @@
  * useful connections so that it can accept again.  This may free any connection, so call it
  * directly from the event loop, never while a connection is being served. */
 void evict_for_connections(struct http_server *server);
-/* Returns true if `connection` may buffer `bytes` more within the memory limit.  It may close
- * other, idle connections to free memory. */
+/* Makes room within the memory limit for `connection` to buffer `bytes` more, by closing other,
+ * idle connections if necessary.  Returns false if there is still no room. */
 bool evict_for_bytes(struct connection *connection, size_t bytes);
 /* Brings the buffered bytes back within the memory limit, by closing connections of the clients
  * that use the most.  The total can exceed the limit, because clients that use little memory are

@@ -53,7 +53,7 @@ static void choose_protocol(evutil_socket_t fd, short what, void *arg)
               first == TLS_HANDSHAKE_RECORD);
 }
 
-static void choose_all_protocols(struct http_server *server)
+static void create_connections_for_silent_sockets(struct http_server *server)
 {
     while (!LIST_EMPTY(&server->silent)) {
         struct silent_socket *silent = LIST_FIRST(&server->silent);
@@ -72,10 +72,10 @@ void first_byte_on_accept(struct evconnlistener *listener, evutil_socket_t fd,
         hand_over(server, fd, address, size, server->config.tls != NULL);
         return;
     }
-    /* At the connection limit, the server must be able to evict sockets that have sent nothing.
-     * Eviction works only on a struct connection, so create one for each waiting socket now. */
+    /* A socket that has sent nothing has no struct connection yet, and so cannot be evicted.  At
+     * the connection limit, create a struct connection for each such socket. */
     if (server->stats.connections_open + server->n_silent >= server->config.connections_max)
-        choose_all_protocols(server);
+        create_connections_for_silent_sockets(server);
     struct silent_socket *silent = memory_new(sizeof *silent);
     silent->server = server;
     memcpy(&silent->address, address, (size_t)size);

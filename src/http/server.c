@@ -54,8 +54,9 @@ static void on_accept_error(struct evconnlistener *listener, void *arg)
     struct http_server *server = arg;
     int error = EVUTIL_SOCKET_ERROR();
     (void)listener;
-    /* The process is usually out of file descriptors.  The next accept would fail too, in a busy
-     * loop, so pause.  Accepting resumes at the next timer tick, or when a connection ends. */
+    /* The usual cause of the error is that the process has run out of file descriptors.  Retrying
+     * at once would be a busy loop, so pause until the next timer tick, or until a connection
+     * ends. */
     log_recurring(LOG_LEVEL_WARN, "accepting paused", "error=\"%s\" open=%llu", strerror(error),
                   (unsigned long long)server->stats.connections_open);
     accept_pause(server);

@@ -76,16 +76,16 @@ struct connection {
      * (stranger_queue.h). */
     bool is_stranger;
     struct stranger stranger;
-    /* How often the socket was read while `is_stranger` was set.  Counting stops at
-     * STRANGER_GRACE_READS.  The waits before those first reads do not count as idle time, so that
-     * a cluster member is not evicted before it can identify itself. */
+    /* The number of socket reads while the connection was untrusted, capped at
+     * STRANGER_GRACE_READS.  Until the cap is reached, waiting in the queue for a read does not
+     * count as idle time. */
     unsigned stranger_reads;
     /* The time at which this connection last joined the queue `server->strangers`, where
      * connections that are not yet trusted wait for their turn to be read. */
     uint64_t queued_ms;
-    /* While `is_stranger` is set, the connection's idle time for eviction counts from here.  This
-     * is the time of the accept, plus the time spent in the queue `server->strangers` before each
-     * of the first STRANGER_GRACE_READS reads.  Those delays are not the client's fault. */
+    /* The time from which eviction measures an untrusted connection's idle time.  It starts as the
+     * time of the accept.  It is moved forward to leave out waits in `server->strangers`, which are
+     * not the client's fault (see STRANGER_GRACE_READS). */
     uint64_t stranger_since_ms;
 
     enum phase phase;
@@ -110,9 +110,9 @@ struct connection {
     bool output_closed;
     /* In PHASE_CLOSING, true if the client has shut down its sending side.  It may still read. */
     bool input_closed;
-    /* In PHASE_WRITING, the number of unsent bytes at the previous timer tick.  With TLS, it is the
-     * total number of bytes written instead.  If the number has changed at the next tick, the
-     * client is still reading. */
+    /* In PHASE_WRITING, the number of unsent bytes at the previous timer tick, or with TLS the
+     * number of bytes written to the socket.  If the number changes, the client is still
+     * reading. */
     uint64_t write_progress;
 
     struct head head; /* What the request line and the headers of the current request say. */
@@ -120,11 +120,10 @@ struct connection {
     uint64_t body_left;
     /* In PHASE_BODY, tracks how far a chunked body has been validated. */
     struct chunk_scanner chunks;
-    /* How many bytes of the request have arrived so far, for the memory limit.  Normally only the
-     * body counts.  The request line and headers count too if together they exceed
-     * SMALL_BODY_MAX. */
-    uint64_t body_size;
-    /* The time at which `body_size` last crossed a multiple of SMALL_BODY_MAX.  While a body
+    /* The bytes of the request body that have arrived so far, for the memory limit.  If the
+     * request's headers were large enough to count against that limit, their size is included. */
+    uint64_t request_size;
+    /* The time at which `request_size` last crossed a multiple of SMALL_BODY_MAX.  While a body
      * arrives, only such a crossing resets the connection's idle time.  So a client cannot appear
      * active by sending a few bytes now and then. */
     uint64_t body_grew_ms;
@@ -145,8 +144,8 @@ struct connection {
     /* True while the connection carries a streamed response of unknown length, or HTTP/2
      * streams. */
     bool streaming;
-    /* True if the handler has agreed to answer the pending request early.  evict.c asks for that
-     * when it needs to close this connection so that another client can connect. */
+    /* True if evict.c has cancelled this connection's pending request, to make room for a new
+     * connection.  The handler still sends a response, and then the connection closes. */
     bool cancelled;
 };
 
@@ -203,12 +202,13 @@ struct http_server {
     uint32_t handshakes_failed;
     /* The bytes that all connections hold in large request bodies and large unsent responses. */
     size_t buffered;
-    /* The number of HTTP/2 connections that have `has_large_output` set (h2.c). */
+    /* The number of HTTP/2 connections that currently have permission to use a larger output
+     * buffer.  Those buffers are outside the memory limit, so h2.c caps their number. */
     unsigned n_large_outputs;
     struct budget connection_budget, default_byte_budget, *byte_budget;
-    /* The time at which the server stopped accepting connections.  If it stays unable to accept for
-     * too long, evict.c makes some busy connections close after their next response.  evict.c then
-     * resets this time, so that it waits as long again before it closes more. */
+    /* The time at which the server last stopped accepting connections, or last evicted busy
+     * connections to make room.  Busy connections are not evicted until 2 * `evict_after_ms` after
+     * this time. */
     uint64_t paused_ms;
     /* The peak of the estimated memory that all connections use.  evict_trim resets it whenever it
      * returns free memory to the operating system. */
@@ -222,7 +222,9 @@ struct http_server {
 
 struct http_request {
     bool answered;
-    bool notices_hang_up;       /* Set by http_request_notice_hang_up. */
+    /* True if the handler wants to be told at once when the client disconnects, instead of only
+     * after the request has waited for config.evict_after_ms. */
+    bool notices_hang_up;
     bool secure;                /* True if the request arrived through TLS. */
     struct http_server *server; /* Use `server` only while `connection` is not NULL. */
     /* The request can outlive its connection.  This field is NULL once the connection has ended. */

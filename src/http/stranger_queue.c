@@ -1,9 +1,5 @@
 /* stranger_queue.c - reads the sockets of connections that are not yet trusted ("strangers"), but
- * only for a short time in each loop iteration.  stranger_queue.h explains why.
- *
- * The reading is done by a timer with no delay and the lowest priority.  libevent activates timers
- * after the sockets that the same poll found ready.  So strangers are served after the ready
- * clients, but still in the same iteration, and busy clients cannot starve them. */
+ * only for a short time in each loop iteration.  stranger_queue.h explains why. */
 #include "stranger_queue.h"
 
 #include <holdfast/clock.h>
@@ -15,9 +11,9 @@
 #include <sys/param.h>
 
 enum {
-    /* In each iteration of the event loop, the queued connections get at most half as much time as
-     * the loop has spent on other work.  On a busy loop, that is a third of the total time.  On an
-     * idle loop, one queued connection is still read per iteration. */
+    /* In each iteration of the event loop, reading from untrusted connections gets a time budget:
+     * the time that the loop has just spent on other work, divided by OTHER_WORK_DIVISOR, and at
+     * most TURN_MAX_US.  At least one connection is read, however small the budget. */
     OTHER_WORK_DIVISOR = 2,
     TURN_MAX_US = 5000,
 };
@@ -102,6 +98,8 @@ void stranger_queue_init(struct stranger_queue *queue, struct event_base *base,
     *queue = (struct stranger_queue){ .step = step };
     for (unsigned i = 0; i < STRANGER_BUCKETS; i++)
         TAILQ_INIT(&queue->buckets[i]);
+    /* The queue is served by a timer with no delay, at the same priority as the clients' sockets.
+     * libevent runs such a timer after the ready sockets, but still in the same loop iteration. */
     queue->turn = http_event_new(base, PRIORITY_LOWEST, -1, 0, on_turn, queue);
 }
 

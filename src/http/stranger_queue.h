@@ -20,9 +20,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The queue consists of hash buckets, each a FIFO list, which are served round-robin.  A
- * connection's source address selects its bucket.  So a flood from one address fills only one
- * bucket, and delays the first connection of another bucket by only one socket read. */
+/* The queue consists of FIFO buckets, and a hash of a connection's source address selects its
+ * bucket.  The buckets take turns, one connection at a time.  So a flood from one address fills
+ * only one bucket, and cannot starve the connections in the other buckets. */
 enum { STRANGER_BUCKET_BITS = 6, STRANGER_BUCKETS = 1 << STRANGER_BUCKET_BITS };
 
 struct stranger {

@@ -61,8 +61,8 @@ static void abort_timed_out(struct connection *connection)
     connection_abort(connection);
 }
 
-/* Returns true once every `period` timer ticks.  The file descriptor serves as an offset, so that
- * the connections are not all checked at the same tick. */
+/* Returns true once every `period` timer ticks.  Adding the socket's number staggers the
+ * connections, so that they are not all checked at the same tick. */
 static bool is_check_due(const struct connection *connection, unsigned period)
 {
     return (connection->server->ticks + (unsigned)connection->fd) % period == 0;
@@ -109,14 +109,15 @@ static void check_output(struct connection *connection)
 static void check_pending_request(struct connection *connection, uint64_t elapsed_ms)
 {
     struct http_server *server = connection->server;
-    /* If `request` is NULL, input_filter.c has seen a complete request, but evhttp has not called
-     * the handler.  evhttp is then waiting for bytes that may never come, so apply a timeout.  Once
-     * the handler has the request, the handler's deadline applies instead. */
+    /* Two parsers read each request: first input_filter.c, then evhttp.  Here the first has found
+     * the request complete, but evhttp has not delivered it yet.  If the two ever disagree about
+     * where a request ends, evhttp could wait for ever, so apply a timeout. */
     if (connection->request == NULL) {
         if (elapsed_ms > server->config.headers_timeout_ms)
             abort_timed_out(connection);
         return;
     }
+    /* The handler has the request, and enforces its own deadline.  Check only for a hang-up. */
     bool is_due =
         elapsed_ms >= server->config.evict_after_ms || connection->request->notices_hang_up;
     if (is_due && server->config.cancel != NULL && connection_has_hung_up(connection) &&
@@ -124,15 +125,19 @@ static void check_pending_request(struct connection *connection, uint64_t elapse
         connection_abort(connection);
 }
 
+/* Returns true if the server's own activity resets a connection's `since_ms` in this phase.  A
+ * recent `since_ms` is then no proof that the client is alive. */
+static bool is_timer_reset_by_server(enum phase phase)
+{
+    return phase == PHASE_WRITING || phase == PHASE_H2 || phase == PHASE_TUNNEL;
+}
+
 static void check_deadline(struct connection *connection, uint64_t at_ms)
 {
     const struct http_config *config = &connection->server->config;
     uint64_t elapsed_ms = at_ms > connection->since_ms ? at_ms - connection->since_ms : 0;
-    /* has_vanished costs a system call, so skip it if the client has sent something in the last
-     * TCP_PROBE_MS.  `elapsed_ms` cannot show that in the three phases below, where the server's
-     * own activity also resets `since_ms`. */
-    bool may_be_silent = connection->phase == PHASE_WRITING || connection->phase == PHASE_H2 ||
-                         connection->phase == PHASE_TUNNEL || elapsed_ms >= TCP_PROBE_MS;
+    /* has_vanished costs a system call, so call it only if the client may have been silent. */
+    bool may_be_silent = is_timer_reset_by_server(connection->phase) || elapsed_ms >= TCP_PROBE_MS;
     /* If the client has vanished, shut the socket down.  It then looks as if the client had closed
      * the connection, which the code for each phase already handles. */
     if (may_be_silent && is_check_due(connection, TICKS_PER_LIVENESS_CHECK) &&

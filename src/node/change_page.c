@@ -17,7 +17,8 @@ struct encoding {
 struct change_page {
     atomic_uint references;
     struct kv_page changes;
-    /* The filled slots come first, and the others are NULL. */
+    /* A cache of `changes` in serialized form, with one slot per output format.  The slots are
+     * filled from the front, and unused ones are NULL. */
     _Atomic(struct encoding *) encodings[CHANGE_PAGE_ENCODINGS_MAX];
 };
 

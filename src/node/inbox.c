@@ -48,11 +48,16 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* The queue of pending log writes has LOG_WRITES_MAX slots.  Any Raft message or election timeout
- * may need a slot to save a new term, so some slots are kept free.  Incoming appends are dropped
- * when only RESERVED_FROM_APPENDS slots are left.  Other messages are dropped when only
- * RESERVED_FROM_MESSAGES slots are left. */
-enum { RESERVED_FROM_APPENDS = 64, RESERVED_FROM_MESSAGES = 8 };
+/* Any incoming Raft message can cause a log write, if only to save a new term.  The queue of
+ * pending log writes has a fixed number of slots, so the node drops messages when few slots are
+ * free. */
+enum {
+    /* Appends are dropped first, once only this many slots are free. */
+    DROP_APPENDS_AT_FREE_SLOTS = 64,
+    /* All Raft messages are dropped once only this many slots are free.  These last slots are for
+     * the node's own events, such as an election timeout. */
+    DROP_ALL_AT_FREE_SLOTS = 8,
+};
 
 static struct frame_scratch scratch;
 
@@ -81,10 +86,9 @@ static void refuse_entry(struct node *node, const struct raft_msg *msg, raft_ind
     node_wake(node); /* The node's next loop iteration will fail the pending requests. */
 }
 
-/* Converts the records of an append message to entries for the Raft core.  Only configuration
- * entries keep their payload.  Returns the number of entries, or -1 if a record needs a newer
- * version of Holdfast.  Stops early after RAFT_CONFIGS_MAX configurations; the leader then resends
- * the rest. */
+/* Converts the records of an append message to entries for the Raft core.  Returns the number of
+ * entries, or -1 if a record needs a newer version of Holdfast.  Stops early after RAFT_CONFIGS_MAX
+ * configurations; the leader then resends the rest. */
 static int convert_entries(struct node *node, const struct frame *frame, struct raft_entry *entries)
 {
     static struct raft_members members[RAFT_CONFIGS_MAX];
@@ -99,6 +103,7 @@ static int convert_entries(struct node *node, const struct frame *frame, struct 
             return -1;
         }
         entries[i] = (struct raft_entry){ record->term, record->kind, NULL };
+        /* The Raft core needs no payload except that of a configuration. */
         if (record->kind != RAFT_MEMBERS)
             continue;
         if (n_configs == RAFT_CONFIGS_MAX)
@@ -112,13 +117,13 @@ static int convert_entries(struct node *node, const struct frame *frame, struct 
     return (int)i;
 }
 
-/* Call this when the log has no space for an append.  Shortens the append so that it ends before
- * the first new entry with client data.  Returns false if nothing is left, and the append should be
- * dropped.
+/* Call this when the log has no space for an append.  Cuts the append off before the first entry
+ * that would extend the log with client data.  Returns false if nothing is left, and the append
+ * should be dropped.
  *
  * A full log must still accept a new leader's no-op, configuration entries, and entries that
- * overwrite conflicting ones.  Without them, the entries that fill the log could never be committed
- * or replaced. */
+ * overwrite conflicting ones.  Otherwise its uncommitted entries could never be committed or
+ * replaced, and the log would stay full. */
 static bool trim_to_essential_entries(struct node *node, const struct record *records,
                                       struct raft_msg *msg)
 {
@@ -126,9 +131,10 @@ static bool trim_to_essential_entries(struct node *node, const struct record *re
     bool matches = raft_term_at(node->raft, msg->append.prev) == msg->append.prev_term;
     for (; matches && n < msg->append.n; n++) {
         raft_term stored = raft_term_at(node->raft, records[n].index);
-        if (stored == 0 && records[n].kind == RAFT_DATA)
+        bool extends_log = stored == 0;
+        if (extends_log && records[n].kind == RAFT_DATA)
             break;
-        matches = stored == 0 || stored == records[n].term;
+        matches = extends_log || stored == records[n].term;
     }
     msg->append.n = n;
     return n > 0 || !matches;
@@ -155,7 +161,7 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     struct source source = { 0 };
     message.incarnation = raft_incarnation_of(envelope->incarnation);
     bool replicates = msg->type == RAFT_APPEND || msg->type == RAFT_MARK;
-    uint32_t reserved = replicates ? RESERVED_FROM_APPENDS : RESERVED_FROM_MESSAGES;
+    uint32_t reserved = replicates ? DROP_APPENDS_AT_FREE_SLOTS : DROP_ALL_AT_FREE_SLOTS;
     if (node->n_log_writes + reserved >= LOG_WRITES_MAX)
         return; /* The disk is far behind, so drop the message.  The sender will repeat it. */
     if (msg->type == RAFT_APPEND) {
@@ -191,8 +197,8 @@ static void on_raft(struct node *node, const struct envelope *envelope, const st
     reads_update_freshness(node);
 }
 
-/* A FRAME_INFO with the request id 0 is a *greeting*: it only makes its sender known, and gets no
- * reply. */
+/* A FRAME_INFO with the request id 0 is a *greeting*, and gets no reply.  A peer sends one, for
+ * example after a restart, so that the leader can check whether the peer has lost log entries. */
 static void on_info(struct node *node, raft_id from, const struct frame *frame)
 {
     if (frame->request == 0)
@@ -294,9 +300,8 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane)
     struct node *node = arg;
     struct peer *peer = peers_find(node, id);
     reads_peer_lost(node, id);
-    /* Tell the health probes that the peer is lost only if the control connection has failed.  A
-     * call for the bulk connection (LANE_BULK) does not show that the peer is lost, because that
-     * connection's send queue may merely have overflowed. */
+    /* Only a failure of the control connection shows that the peer is lost.  The bulk connection
+     * (LANE_BULK) is also reported as unreachable when its send queue has merely overflowed. */
     if (lane == LANE_CONTROL)
         probes_peer_lost(node, id);
     if (lane != LANE_BULK || peer == NULL)

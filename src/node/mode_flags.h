@@ -30,9 +30,9 @@ struct mode_flags {
     /* The node needs a snapshot to catch up, and has no disk space for that snapshot.  Set by
      * snapshot/snapshot_fetch.c. */
     bool snapshot_too_large;
-    /* A node whose disk is too full to apply entries normally refuses new log entries as well.
-     * This flag is true if the node must accept them anyway, because the other voters have no
-     * majority without it.  Set by snapshot/snapshot_fetch.c. */
+    /* True if this node keeps appending to its log although its disk is too full to apply the
+     * entries.  It does so only when the cluster would otherwise lose its majority.  Set by
+     * snapshot/snapshot_fetch.c. */
     bool logs_only;
 
     /* A write to the log has taken so long that the disk counts as failed.  Set by
@@ -52,9 +52,9 @@ struct mode_flags {
      * from the data of this node's cluster.  The node then stays out of elections, so that it does
      * not revive its own, outdated cluster.  Set by membership/split_guard.c. */
     bool abstains;
-    /* A recovered or restored cluster appears to have replaced this node's cluster.  The node
-     * serves no clients, and sends its peers only status reports.  It also stays out of elections
-     * (`abstains`).  Set by membership/split_guard.c. */
+    /* True if the operator appears to have replaced this node's cluster with a new one, made from
+     * the same data.  The node then serves no clients, stays out of elections, and sends its peers
+     * only status reports.  Set by membership/split_guard.c. */
     bool fenced;
     /* True if this node has founded a single-node cluster, but another cluster lists this node as
      * its member.  For example, the node has lost its disk, restarted with its old flags, and so

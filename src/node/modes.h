@@ -127,8 +127,9 @@ static inline bool modes_can_maintain_state(const struct node *node)
     return modes_can_begin_background_work(node) && !node->modes.installing;
 }
 
-/* Returns true if the node may propose an entry that announces its name and addresses.  A node that
- * has lost its state may not, because it cannot know whether it has announced them already. */
+/* Returns true if the node may propose an entry that announces its name and addresses.  The node
+ * first looks in its state machine to see whether the entry is needed.  It cannot do that while its
+ * state is damaged or discarded (`stateless`). */
 static inline bool modes_can_announce(const struct node *node)
 {
     return modes_can_begin_background_work(node) && !node->modes.stateless;
@@ -144,9 +145,8 @@ static inline bool modes_can_vote(const struct node *node)
     return !node->modes.abstains && !node->modes.stateless;
 }
 
-/* Returns true if the node is fit to lead.  An unfit node does not campaign.  An unfit leader steps
- * down at once, without transferring the leadership.  Bad network links can also make a node unfit,
- * but health/leadership.c checks that separately. */
+/* Returns true if the node may campaign, or may remain the leader.  If the result is false on a
+ * leader, the leader steps down at once, without transferring the leadership. */
 static inline bool modes_is_fit_to_lead(const struct node *node)
 {
     /* The leader decides from its own data which leases have expired.  If this node's data differs

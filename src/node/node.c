@@ -227,12 +227,18 @@ struct network_events node_network_events(struct node *node)
 
 /* ---- client requests */
 
+/* True for /status and /metrics, which pass a buffer for the member list in `op->cluster`. */
+static bool wants_full_status(const struct op *op)
+{
+    return op->cluster != NULL;
+}
+
 static void dispatch(struct node *node, struct op *op)
 {
     switch (op->type) {
     case OP_WRITE:
     case OP_KEEPALIVE:
-        if (op_waits(op))
+        if (op_waits_for_condition(op))
             waiters_submit(node, op);
         else if (command_is_readonly(blob_slice(op->write.command)))
             reads_submit(node, op);
@@ -258,10 +264,9 @@ static void dispatch(struct node *node, struct op *op)
         status_complete(node, op);
         break;
     case OP_STATUS:
-        /* Measure the disk space afresh only for /status and /metrics.  Only those requests ask for
-         * the member list (op->cluster).  Frequent checks such as /readyz use the last
-         * measurement. */
-        if (op->cluster != NULL)
+        /* Measure the disk space only for a full status, not for frequent checks such as
+         * /readyz. */
+        if (wants_full_status(op))
             space_refresh(node);
         status_complete(node, op);
         break;
@@ -307,10 +312,9 @@ static enum err client_refusal(const struct node *node, const struct op *op)
 static void authorize(struct node *node, struct op *op, bool catching_up)
 {
     enum access access = access_submit(node, op);
-    /* After a restart, the node's state may be older than what the client has already seen, so a
-     * watch must wait until the node has caught up.  ACCESS_RECHECK provides that wait: it catches
-     * up with the leader before checking the permissions again.  If the node cannot catch up, the
-     * recheck's short timeout fails the watch early. */
+    /* A node that is catching up after a restart may be behind what the client has already seen, so
+     * a new watch must wait.  ACCESS_RECHECK has the right effect, although no permission is in
+     * doubt: the request waits until the node has caught up, and fails if that takes too long. */
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK;
@@ -318,7 +322,7 @@ static void authorize(struct node *node, struct op *op, bool catching_up)
      * is a retry of a write that was already applied.  Such a write should be answered at once.
      * This node's state may be too old to show either case, so let the node catch up first
      * (ACCESS_LATER). */
-    if (access == ACCESS_GRANTED && op_waits(op))
+    if (access == ACCESS_GRANTED && op_waits_for_condition(op))
         access = ACCESS_LATER;
     if (access == ACCESS_GRANTED)
         dispatch(node, op);
@@ -506,8 +510,8 @@ static void find_leader(struct node *node)
 
 /* ---- work per loop iteration */
 
-/* Fails the requests whose deadline has passed at `now_ms`, which may be EXPIRE_ALL.  A write that
- * was already proposed ends with the outcome "unknown". */
+/* Fails the requests whose deadline has passed at `now_ms`.  Pass EXPIRE_ALL to fail every request.
+ * A write that was already proposed ends with the outcome "unknown". */
 static void end_requests(struct node *node, uint64_t now_ms)
 {
     writes_expire(node, now_ms);
@@ -642,16 +646,14 @@ struct node_task {
  * in one iteration of the event loop.  A task that ran before its producer would not see the input
  * until the next iteration, which may not happen until another event arrives. */
 static const struct node_task TASKS[] = {
-    /* These two modules must start before the Raft core runs.  Any step of the core may send a
-     * message.  Sending needs the outbox, and a follower's acknowledgement also needs a signature
-     * from lost_writes.c. */
+    /* Any step of the Raft core may send a message.  So first start outbox.c, which sends the
+     * messages, and lost_writes.c, which signs this node's acknowledgements of entries. */
     { .start = outbox_start },
     { .start = lost_start },
 
-    /* These two tasks run Raft.  latency_run measures the latencies that lengthen Raft's timeouts,
-     * so it must come before core_run checks the timers.  All later tasks see the role and the
-     * commit index that core_run produces. */
+    /* Measure the latencies before Raft runs, because Raft derives its timeouts from them. */
     { .start = latency_start, .run = latency_run, .runs_on_witness = true },
+    /* Run Raft.  All later tasks see the resulting role and commit index. */
     { .run = core_run, .deadline = core_deadline, .runs_on_witness = true },
 
     /* These tasks decide whether this node may still serve clients and lead.  They run before the
@@ -662,9 +664,8 @@ static const struct node_task TASKS[] = {
     { .run = survivors_run, .runs_on_witness = true },
     { .start = leadership_start, .run = leadership_run },
 
-    /* Apply committed entries, which completes writes and reads, and then notify the watchers.
-     * Clients are waiting for both tasks, so each may use half of the processor time that remains
-     * in this iteration of the event loop. */
+    /* Apply committed entries, and then notify the watchers.  Clients are waiting for both tasks,
+     * so each may use half of the processor time that is left in this iteration. */
     { .start = apply_start, .run = apply, .budget_divisor = 2 },
     { .start = watches_start,
       .run = watches_run,
@@ -716,10 +717,10 @@ static const struct node_task TASKS[] = {
      * store. */
     { .start = repair_start, .run = repair_run, .deadline = repair_deadline },
 
-    /* Find the leader, carry out requested changes of the members, promote learners, and remove
-     * dead members. */
     { .run = find_leader, .deadline = find_leader_deadline, .runs_on_witness = true },
+    /* Carry out the membership changes that clients have requested. */
     { .run = change_run, .runs_on_witness = true },
+    /* Make the automatic membership changes: promote learners, and remove dead members. */
     { .start = promotion_start, .run = promotion_run, .deadline = promotion_deadline },
 
     /* After a disk problem, probation_run can make this node report a worse health than it
@@ -731,38 +732,33 @@ static const struct node_task TASKS[] = {
       .deadline = probes_deadline,
       .runs_on_witness = true },
 
-    /* writes_run proposes all writes of this iteration as one batch, and reads_run confirms all
-     * reads with one round of heartbeats.
-     *
-     * Two tasks must run before those.  leases_take_keepalives takes lease keepalives out of the
-     * write queue, because keepalives are answered like reads.  charge_limit_run updates the disk
-     * space limit that decides which writes are admitted. */
+    /* Lease keepalives arrive in the write queue, but are answered like reads.  Take them out
+     * before writes_run sees them. */
     { .run = leases_take_keepalives },
+    /* Update the disk space limit before writes_run checks writes against it. */
     { .start = charge_limit_start, .run = charge_limit_run },
+    /* Propose all writes of this iteration as one batch. */
     { .start = writes_start,
       .run = writes_run,
       .deadline = writes_deadline,
       .budget_divisor = 4,
       .runs_on_witness = true },
+    /* Confirm all reads of this iteration with one round of heartbeats. */
     { .start = reads_start, .run = reads_run },
     /* If this node is a leader that is shutting down, `stop` hands over the leadership.  It follows
      * writes_run, because the leader must first propose its last writes. */
     { .run = stop, .deadline = stop_deadline, .runs_on_witness = true },
 
     /* apply_flush comes after the tasks above, because any of them may ask for a flush of the
-     * state.
-     *
-     * log_writer_flush deletes compacted log entries in an LMDB transaction of its own.  It comes
-     * after writes_run because an append does that deletion too, which saves the extra
-     * transaction. */
+     * state. */
     { .run = apply_flush, .deadline = apply_deadline, .runs_on_witness = true },
+    /* Delete compacted log entries.  If writes_run has started an append, the deletion shares the
+     * append's LMDB transaction.  So run after writes_run, to avoid a second transaction. */
     { .run = log_writer_flush, .fini = log_writer_stop },
 
-    /* Prefetching and clients' large reads come last, so that they overlap with the disk writes and
-     * messages started above.
-     *
-     * These two tasks get only a small share of the iteration's processor time.  A client's write
-     * takes several iterations of the event loop, so long iterations would add to its latency. */
+    /* Prefetching and large reads run while the disk writes and messages started above are in
+     * flight.  Their budgets are small, because a long iteration would delay the handling of those
+     * writes when they complete. */
     { .run = apply_prefetch, .budget_divisor = 4 },
     { .run = reads_run_large, .budget_divisor = 16 },
     /* The tasks above may have changed this node's health, or its estimate of how long disk reads

@@ -67,15 +67,16 @@ struct node {
     /* ---- the current iteration of the event loop */
 
     uint64_t now_ms; /* The time at which the iteration began. */
-    /* The processor time that the running task may still spend in this iteration, in units of about
-     * 50 ns.  node_run sets it before each task that has a budget. */
+    /* The remaining work budget of the running task (an element of TASKS in node.c).  One unit of
+     * work is about 50 ns of processor time.  node_run sets the budget before it calls the task,
+     * and the task subtracts what it uses. */
     uint64_t work;
-    /* The processor time spent in this iteration on looking up past revisions, in the units of
-     * `work`.  It counts only reads that are answered at once, without being queued.  No task's
-     * budget covers those reads, so queries.c limits this sum instead. */
+    /* The processor time that this iteration has spent on finding past revisions for reads, in the
+     * units of `work`.  Queued reads are not counted, because they have a budget of their own.
+     * queries.c limits the total to PAST_LOOKUPS_WORK_MAX. */
     uint64_t past_lookups_work;
-    /* The sum of the processor time estimates of all event loop iterations so far, in the units of
-     * `work`.  tests/node/work compares this sum with the real processor time. */
+    /* The total work that the tasks have counted since the node started, in the units of `work`.
+     * tests/node/work compares it with the measured processor time. */
     uint64_t work_done;
     /* The values of the state store's and the log store's `waited_us` (total time spent waiting for
      * the disk) at the start of this event loop iteration. */
@@ -137,9 +138,9 @@ struct node {
     /* A snapshot or a defragmentation waits until the state's file contains the entries up to this
      * index.  Set by node_demand_flush. */
     raft_index demanded_index;
-    /* The node must promptly delete (sweep) the key versions that compactions up to this revision
-     * have made obsolete, because a backup, a defragmentation or a read is waiting for that.
-     * Normally such versions stay in the state's file for a while.  Set by node_demand_flush. */
+    /* A compaction only marks old key versions as obsolete, and a later *sweep* deletes them from
+     * the state's file.  The sweep must reach this revision without delay, because a request, such
+     * as a backup or a defragmentation, is waiting for it.  Set by node_demand_flush. */
     uint64_t demanded_sweep;
 
     /* ---- this node's health */
@@ -151,9 +152,9 @@ struct node {
     /* The bits of `symptoms` that have stayed set for at least --degraded-after.  A bit is cleared
      * here only after its symptom has been absent for several checks in a row. */
     uint8_t degraded;
-    /* The best health that the node may report for now.  After a fault, this cap keeps the node
-     * from taking the leadership back too soon.  Set by probation.c. */
-    enum health health_cap;
+    /* The node reports no better health than this.  After a disk fault, the cap keeps the node from
+     * regaining the leadership until its disk has proved reliable.  Set by probation.c. */
+    enum health best_reportable_health;
     /* The wall-clock time up to which a continuous backup has all writes, or 0 if no such backup is
      * known.  Set by backup_lag.c. */
     uint64_t backed_up_ms;

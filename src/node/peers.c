@@ -105,12 +105,9 @@ void peers_expire(struct node *node, uint64_t now_ms)
             remove_peer(node, &node->peers[i]);
 }
 
-/* Returns true if the incoming or outgoing `frame` must be dropped because this node is *fenced*: a
- * recovered or restored cluster has replaced its cluster (membership/split_guard.h).
- *
- * A fenced node drops Raft messages, so that it neither counts towards a majority of the old
- * cluster nor sends heartbeats as its leader.  Only status reports pass, because they can show that
- * the old cluster is still in use and that the node may serve again. */
+/* A node is *fenced* when the operator has replaced its cluster with a recovered or restored one.
+ * It drops Raft messages, so that it cannot help to keep the old cluster running.  Status reports
+ * still pass, because they may show that the old cluster is in use after all. */
 bool peers_is_frame_fenced(const struct node *node, const struct frame *frame)
 {
     return node->modes.fenced && frame->type != FRAME_REPORT && frame->type != FRAME_REPORT_REPLY;
@@ -137,15 +134,14 @@ void peers_greet(struct node *node, raft_id to)
     peers_send(node, to, LANE_CONTROL, false, &(struct frame){ .type = FRAME_INFO, .request = 0 });
 }
 
-/* Sends each peer an empty message, so that the peer checks this node's identity.
- *
- * After `holdfast recover`, this node belongs to a new cluster, and greets only that cluster's
- * members.  The old cluster may still be running normally, because the recovery may have been run
- * on a copy of a data directory.  The old members would refuse the message and log errors. */
+/* Sends the peers an empty message, so that they check this node's identity. */
 void peers_greet_all(struct node *node)
 {
+    /* After `holdfast recover`, skip the non-members.  They may belong to the old cluster, and
+     * would then only refuse the message and log an error. */
+    bool was_recovered = node->config.identity.recovered_at != 0;
     for (uint32_t i = 0; i < node->n_peers; i++)
-        if (node->peers[i].member || node->config.identity.recovered_at == 0)
+        if (node->peers[i].member || !was_recovered)
             peers_greet(node, node->peers[i].id);
 }
 
@@ -174,7 +170,7 @@ bool peers_is_duplicate(struct peer *peer, uint64_t request)
 
 bool peers_may_log(struct node *node, struct peer *peer)
 {
-    uint64_t *logged_ms = peer != NULL ? &peer->refusal_logged_ms : &node->non_member_logged_ms;
+    uint64_t *logged_ms = peer != NULL ? &peer->error_logged_ms : &node->non_member_logged_ms;
     if (*logged_ms != 0 && node_now(node) < *logged_ms + REFUSAL_VALID_MS)
         return false;
     *logged_ms = node_now(node);

@@ -42,21 +42,21 @@ struct peer {
      * ceased to be a member.  A peer that is not a member is forgotten some time after
      * `last_ms`. */
     uint64_t last_ms;
-    uint64_t refusal_logged_ms; /* When an error about this peer was last logged (peers_may_log). */
+    uint64_t error_logged_ms; /* When an error about this peer was last logged (peers_may_log). */
     /* When the peer last answered that this node was removed or replaced, or 0 if it never did. */
     uint64_t refused_ms;
-    /* When this node last sent the peer a message only to find out whether the peer still considers
-     * this node removed or replaced (peers_greet). */
-    uint64_t greeted_ms;
+    /* When this node last asked the peer again, to see whether the answer is still "removed" or
+     * "replaced". */
+    uint64_t refusal_rechecked_ms;
 
     /* True if the peer has told this node directly that the peer has a new address.  From then on,
      * addresses in the replicated state no longer overwrite `raft_addr`. */
     bool moved;
-    /* Detects duplicate requests.  The upper 32 bits of a request id change when the peer restarts,
-     * so they identify one run of its process.  Each element holds the highest id received from one
-     * run.  A new run overwrites the oldest element.  `n_runs` counts all runs seen so far. */
+    /* For detecting duplicate requests (peers_is_duplicate).  The upper 32 bits of a request id
+     * identify one run of the peer's process, and the lower 32 bits count up.  Each element is the
+     * highest id received from one run. */
     uint64_t last_requests[8];
-    uint32_t n_runs;
+    uint32_t n_runs; /* How many elements were ever added to the ring buffer `last_requests`. */
 
     /* If outbox.c could send the peer only some of the entries of the last append, this is the
      * index of the last entry that it sent.  Otherwise it is 0. */
@@ -78,16 +78,17 @@ struct peer {
         uint32_t linger_ms;
     } pace;
 
-    /* The peer's part in the current comparison of the members' data (digest_check.c). */
+    /* The members compare digests of their data (digest_check.c).  These fields hold this peer's
+     * answer in the current comparison, and what was done about it. */
     struct {
         bool answered;
         enum digest_status answer;
         uint64_t digest;
         bool notified; /* True if the peer was sent the result of the comparison. */
         bool logged;   /* True once this node has logged that the peer's data differs. */
-        /* If the leader says that this node's data differs, this node asks the peers for their
-         * digests, in case the leader is wrong.  True if this peer agrees with the digest that the
-         * leader sent. */
+        /* Used on a follower whose digest, according to the leader, differs from the majority's.
+         * The follower asks the other members to verify that.  True if this peer has reported the
+         * digest that the leader says is correct. */
         bool confirms;
     } digest;
 
@@ -101,15 +102,14 @@ struct peer {
         uint64_t proof;
     } receipt;
 
-    /* The peer's last status report, which arrived at `report_ms`.  `report.pause_ms` is how long
-     * the peer may be silent while it waits for its disk, and this node adds that time to its
-     * timeouts.  probes_peer_lost resets it to 0 when the connection to the peer fails. */
+    /* The peer's last status report.  If the connection to the peer fails, `report.pause_ms` is
+     * reset to 0, so that this node stops extending its timeouts for the peer's slow disk. */
     struct member_report report;
-    uint64_t report_ms;
+    uint64_t report_ms; /* When `report` arrived. */
     uint64_t report_valid_until_ms;
-    /* The term for which an operator has chosen this peer as the leader, or 0.  This node includes
-     * the term in its status reports to the peer, so that the peer does not hand the leadership on
-     * to a member with a higher --leader-priority. */
+    /* The term in which the peer is to lead because an operator chose it as this node's successor,
+     * or 0.  This node sends the term to the peer in status reports.  During that term, the peer
+     * does not hand the leadership on to a voter with a higher --leader-priority. */
     raft_term chosen_leader_term;
 
     /* This node's measurements of the peer, such as the round-trip time.  They come from the peer's
@@ -135,16 +135,15 @@ struct peer {
         raft_term term;
         raft_index round_index;
         uint64_t round_ms, check_ms;
-        /* True if the peer has failed to store the entries up to `round_index` within the
-         * timeout. */
+        /* True if the current round has timed out. */
         bool is_late;
-        /* True if the peer stored the entries of its last round (up to `round_index`) within the
-         * timeout.  Cleared as soon as the current round is overdue. */
+        /* True if the peer finished the previous round in time, and the current round has not timed
+         * out. */
         bool keeps_up;
         enum health verdict; /* The peer's health at the last check. */
         uint64_t verdict_ms; /* When `verdict` last changed. */
-        /* For how long the peer has been down and silent, as observed by this leader
-         * (health_down_ms).  The value was last updated at `checked_ms`. */
+        /* For how long `verdict` has been HEALTH_DOWN, as of `checked_ms`.  Any message from the
+         * peer restarts the count. */
         uint64_t down_ms, checked_ms;
     } health;
 };
@@ -167,8 +166,8 @@ struct peer *peers_find(const struct node *node, raft_id id);
  * Returns NULL if no peer can be evicted. */
 struct peer *peers_add(struct node *node, raft_id id, const char *raft_addr);
 void peers_set_address(struct node *node, struct peer *peer, const char *raft_addr);
-/* Records the address that the peer itself has reported.  If the address is new, logs the move.
- * From then on, addresses from the Raft log no longer override the peer's address. */
+/* Call with the address that a message from the peer gives as its sender.  If that differs from
+ * `peer->raft_addr`, adopts the new address, logs the change, and sets `peer->moved`. */
 void peers_note_address(struct node *node, struct peer *peer, const char *raft_addr);
 /* Drops non-members that have been silent for a minute, and updates the members' addresses from the
  * applied state. */
@@ -194,11 +193,11 @@ void peers_greet_all(struct node *node);
  * which case it must not be carried out again. */
 bool peers_is_duplicate(struct peer *peer, uint64_t request);
 /* Returns true at most once in ten seconds for each peer, to limit the rate of logged errors.  Pass
- * NULL for a node that is not in the table. */
+ * NULL for a node that is not in `node->peers`. */
 bool peers_may_log(struct node *node, struct peer *peer);
 
-/* Returns the highest cluster version that the program of the member `id` supports, or 0 if that is
- * unknown.  `id` may be this node. */
+/* Returns the highest cluster version (see cluster_version.h) supported by the Holdfast release
+ * that the member `id` runs, or 0 if that is unknown.  `id` may be this node. */
 uint16_t peers_supported_version(const struct node *node, raft_id id);
 
 #endif

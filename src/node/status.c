@@ -65,20 +65,20 @@ static void leader_http(const struct node *node, char out[ADDRESS_MAX + 1])
         copy_text(out, ADDRESS_MAX + 1, leader != NULL ? leader->http_addr : slice_text(""));
 }
 
-/* Reports which voters an election may be waiting for.  Call when there is no leader, and this node
- * cannot get the witness's vote because it lacks the entry at the index `mark`, the last one that
- * the witness has acknowledged.
+/* Lists in `out->waits_for` the unavailable voters whose return would let the cluster elect a
+ * leader.
  *
- * Only another voter can then be elected.  If some of the other voters are down or unfit to lead,
- * their names and `mark` are written to `out`.  Otherwise an election should succeed soon, and
- * `out` is left unchanged. */
+ * Call when the witness (a voter without a log) refuses to vote for this node, because this node's
+ * log ends before the index `mark`.  Only another voter can have the missing entries. */
 static void note_witness_refusal(const struct node *node, raft_index mark, struct node_status *out)
 {
     struct node_member members[MEMBERS_MAX];
     uint32_t n = node_members(node, members);
     for (const struct node_member *at = members; at < members + n; at++) {
-        if (!at->voter || at->witness || at->id == out->id ||
-            health_of(node, at->id) <= HEALTH_STOPPING)
+        if (!at->voter || at->witness || at->id == out->id)
+            continue;
+        bool is_available = health_of(node, at->id) <= HEALTH_STOPPING;
+        if (is_available)
             continue;
         out->refused_by_mark = mark;
         text_append(out->waits_for, sizeof out->waits_for, ",",

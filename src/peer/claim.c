@@ -71,19 +71,22 @@ void claim_sign(struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE]
 bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECTORY_KEY_SIZE],
                        uint64_t own_process)
 {
-    /* A valid signature does not show which process signed, because this process and its copy have
-     * the same key (claim.h).  That allows a reflection attack: a faulty peer gets this process to
-     * sign a claim addressed to itself, and sends that claim back.  This process would then detect
-     * a copy that does not exist.  So reject a claim that this process has signed. */
+    /* Reject a claim that this process has signed itself.  A faulty peer could send such a claim
+     * back (a reflection attack), to fake a second process with the same key. */
     bool is_reflected = claim->process == own_process;
     return claim->rival == own_process && !is_reflected &&
            claim->signature == signature_of(claim, key);
 }
 
+/* `a` and `b` describe two processes that run with the same member id.  Only one may go on. */
 bool claim_outranks(const struct claim *a, const struct claim *b)
 {
+    /* Prefer a process that has already taken part in the cluster to a newly started duplicate.
+     * This test comes first because the duplicate may have a higher term, or a wrong clock. */
     if (a->has_been_active != b->has_been_active)
         return a->has_been_active > b->has_been_active;
+    /* Prefer the process with the newer Raft state.  The other one could contradict a vote or an
+     * acknowledgement that was already given under their shared member id. */
     if (a->term != b->term)
         return a->term > b->term;
     if (a->commit != b->commit)

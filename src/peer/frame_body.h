@@ -41,15 +41,14 @@
  * with the same member id may still be connected (incumbent.h). */
 #define CONTESTED_CODE "contested"
 
-/* Messages flow in only one direction on a peer connection.  The receiving node sends back only
- * short answers, each of which begins with one of these bytes. */
+/* A peer connection carries Raft and other messages from a sender to a receiver.  The opposite
+ * direction carries only short control codes, called answers.  This is the first byte of an
+ * answer. */
 enum answer {
     /* The receiver is alive and is reading the sender's messages. */
     ANSWER_PROGRESS,
-    /* Asks the sender to replace the connection, because the receiver's TLS certificates or keys
-     * have changed.  This answer is used only on a connection that the receiver opened (see
-     * ANSWER_CALL).  The receiver does not just close that connection, because messages on their
-     * way could be lost. */
+    /* Asks the sender to switch to a new connection, because the receiver's TLS certificates or
+     * keys have changed.  Simply closing the connection could lose messages in flight. */
     ANSWER_RENEW,
     /* Node A sends messages to node B on this connection, but B cannot connect to A to send its
      * own.  With this answer, B asks A to open a second connection, on which B will send.

@@ -19,11 +19,9 @@ enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };
 /* Writes to `out` the header lines of the request that opens a connection to a peer.  `extra` holds
  * additional lines, or is "".
  *
- * `rival` is sent too, unless it is empty.  It matters if two processes, A and B, run on copies of
- * the peer's data directory, so that one of them must stop.  Suppose that this node has accepted A,
- * but the request reaches B.  `rival` is then A's signed statement that it is running (claim.h),
- * and tells B about A.  B would also get that statement by connecting to this node, but B may be
- * unable to connect. */
+ * `rival` is normally zeroed, and is then not sent.  If a second process runs with the peer's
+ * member id, `rival` is that process's signed statement (claim.h).  The peer needs the statement to
+ * decide which of the two must stop. */
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
                             const struct claim *rival, char out[GREETING_HEADERS_MAX]);
 
@@ -41,12 +39,11 @@ struct claim greeting_rival(const struct http_client_response *response);
 /* Returns the random number that identifies the responding process, or 0 if the response has
  * none. */
 uint64_t greeting_process(const struct http_client_response *response);
-/* Returns the identity of the process that sent `response`.  Two processes may use the same member
- * id, for example on a cloned machine.  The caller passes the result to incumbent_judge, which
- * decides which of them this node talks to.
+/* Returns a description of the process that sent `response`, for incumbent_judge.  That function
+ * decides which process this node talks to if two use the same member id.
  *
- * Returns a zeroed struct if the response is not from the member `id` of this cluster.  The caller
- * refuses such a response later, when it checks the ids in the response's body. */
+ * Returns a zeroed struct if the response is not from the member `id` of this cluster.  Refusing
+ * such a response is left to the caller. */
 struct applicant greeting_applicant(const struct endpoint *endpoint, raft_id id,
                                     const struct http_client_response *response);
 

@@ -1,16 +1,14 @@
 /* inbound.c - accepts peers' connections on the raft port, and receives their messages.
  *
  * A peer opens a connection with a greeting, which is an HTTP upgrade request.  After the upgrade,
- * the peer sends batches of messages ("bodies"), each with a length prefix.  Tools and tests may
- * instead send one body in a plain POST.
+ * the peer sends a series of *bodies*.  A body is a batch of messages, and has a length prefix.
+ * Tools and tests may instead send one body in a plain POST.
  *
- * This node never replies to a message on the connection that delivered it.  Replies use this
- * node's own connection to the peer (outbound_link.c).  So someone who replays recorded requests
- * never sees the replies.
+ * Each connection carries messages in one direction only.  This node sends its replies on a
+ * separate connection (outbound_link.c).  So if an attacker connects and replays a peer's recorded
+ * messages, the replies go to the real peer, and not to the attacker.
  *
- * If this node cannot connect to a peer, it asks the peer to open a second connection, which then
- * serves as this node's own.  This file also implements such "call backs" (inbound.h).  A call back
- * cannot be replayed, because it needs a ticket that is valid only once. */
+ * inbound.h, "Calling back", describes what happens if only one of two nodes can connect. */
 #include "inbound.h"
 
 #include "claim.h"
@@ -59,9 +57,9 @@ struct stream {
     /* If the peer opened the connection, this tunnel owns `bev`.  If this node opened the
      * connection at the peer's request, the field is NULL. */
     struct http_tunnel *tunnel;
-    /* The value of endpoint_tls_generation when check_tls last looked.  A different value means
-     * that this node's certificates or keys have changed, and check_tls then asks the peer to
-     * replace the connection.  Used only if this node opened the connection. */
+    /* The last value of endpoint_tls_generation that this stream has seen.  check_tls compares it
+     * with the current value, to notice new certificates or keys.  Used only if this node opened
+     * the connection. */
     unsigned tls_generation;
     struct sender sender;
     bool pinged; /* True if a ping has arrived and has not been answered yet. */
@@ -253,8 +251,8 @@ static bool take_body(struct stream *stream, struct blob *body)
     return true;
 }
 
-/* Handles the data that has arrived on a connection.  Returning false closes the connection without
- * telling the peer why.  The peer learns the reason from the HTTP response when it reconnects. */
+/* Handles the data that has arrived on a connection.  Returns false if the connection must be
+ * closed, because the sender or its data is rejected. */
 static bool on_input(void *arg, struct evbuffer *input)
 {
     struct stream *stream = arg;
@@ -317,10 +315,9 @@ void inbound_close_all(struct endpoint *endpoint)
         close_stream(stream);
 }
 
-/* Enforces the limit on connections from the peer `from`, before a new one is added.  A peer needs
- * only two connections, but stale ones may still be open.  If the peer already has
- * PEER_STREAMS_MAX, this function closes the one that buffers the most bytes.  On a tie, it closes
- * the oldest. */
+/* Closes one incoming connection (stream) from the peer `from`, if that peer already has
+ * PEER_STREAMS_MAX of them.  The aim is to bound memory, so the stream that buffers the most bytes
+ * is closed.  On a tie, the oldest is closed. */
 static void limit_streams(struct endpoint *endpoint, raft_id from)
 {
     struct stream *stream, *largest = NULL;
@@ -428,16 +425,14 @@ static bool check_tls(struct stream *stream)
 }
 
 /* Reads from a connection that this node opened because the peer asked for one.  Closes the
- * connection if the peer's credentials or messages are rejected.
- *
- * In that case this node's outgoing links to the peer are reset too.  The peer asks for connections
- * by answering on those links (ANSWER_CALL).  If they stayed open, the rejected peer would at once
- * ask for another connection. */
+ * connection if the peer's credentials or messages are rejected. */
 static void on_reverse_connection_read(struct bufferevent *bev, void *arg)
 {
     struct stream *stream = arg;
     if (check_tls(stream) && on_input(stream, bufferevent_get_input(bev)))
         return;
+    /* Close this node's other connections to the rejected peer too.  Otherwise the peer would use
+     * them to ask for a new connection, be rejected again, and so on in an endless loop. */
     struct peer_links *peer = peer_table_find(stream->peers, stream->sender.expected);
     for (int lane = 0; peer != NULL && lane < LANES; lane++)
         link_reset(&peer->links[lane]);
@@ -519,8 +514,8 @@ static void refuse_copy(struct endpoint *endpoint, const struct peer_links *peer
                slice_text(why));
 }
 
-/* Returns true unless another process with the sender's id is connected to this node.  In that
- * case, replies with a refusal or with "try again later", and returns false. */
+/* Returns true if the sender may connect.  If another process with the sender's member id is still
+ * connected, replies with an error and returns false. */
 static bool check_incumbent(struct endpoint *endpoint, struct peer_links *peer,
                             struct http_request *request, const struct sender *sender,
                             const struct applicant *applicant)

@@ -34,15 +34,15 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
                                        const struct applicant *applicant, uint64_t now_ms,
                                        uint32_t timeout_ms)
 {
-    /* The new process (`applicant`) has the same member id as the process that this node already
-     * talks to (`incumbent`).  The danger is that both are running, on copies of one data
-     * directory.  Admit the applicant at once in three cases:
-     *   - There is no second process to conflict with.
-     *   - The two data directories have different ids (`incarnation`), so they are not copies.
-     *     The node checks that id later, and can give a better reason for a refusal.
-     *   - The incumbent has disconnected or has stopped answering. */
-    if (!incumbent_excludes(incumbent, applicant->process) ||
-        applicant->incarnation != incumbent->incarnation || is_gone(incumbent, now_ms, timeout_ms))
+    bool is_second_process = incumbent_excludes(incumbent, applicant->process);
+    if (!is_second_process)
+        return APPLICANT_ADMITTED;
+    bool has_same_directory_id = applicant->incarnation == incumbent->incarnation;
+    /* This function only guards against two processes on copies of one data directory.  The caller
+     * checks separately whether a process has the wrong directory. */
+    if (!has_same_directory_id)
+        return APPLICANT_ADMITTED;
+    if (is_gone(incumbent, now_ms, timeout_ms))
         return APPLICANT_ADMITTED;
     if (incumbent->challenged_ms == 0 || incumbent->challenge.process == applicant->process)
         issue_challenge(incumbent, applicant, now_ms);
@@ -58,15 +58,15 @@ void incumbent_accept(struct incumbent *incumbent, const struct applicant *appli
                                      .must_evict = incumbent->process != 0 };
 }
 
-/* Handles the answer to a challenge.  When a second process appears under a peer's member id, this
- * node challenges the first process, the incumbent, to prove that it is still alive.
- *
- * The answer must come from the incumbent, and its `rival` field must name the second process.  An
- * answer that names another rival is from an earlier challenge, and the incumbent may have died
- * since then. */
 void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer)
 {
-    if (answer->process != incumbent->process || answer->rival != incumbent->challenge.process)
+    if (answer->process != incumbent->process)
+        return;
+    /* A challenge names the newcomer that caused it, and the answer repeats that name. */
+    uint64_t current_newcomer = incumbent->challenge.process;
+    bool answers_latest_challenge = answer->rival == current_newcomer;
+    /* A late answer to an earlier challenge does not prove that its sender is still alive. */
+    if (!answers_latest_challenge)
         return;
     incumbent->answer = *answer;
     incumbent->challenged_ms = 0;

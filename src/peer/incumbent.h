@@ -36,17 +36,17 @@ struct incumbent {
      * connection to this node. */
     uint64_t heard_ms;
 
-    /* The challenge that this node sends to `process` when a second process appears with the same
-     * member id.  `challenge.process` is the id of the second process, or 0 if there is none.  If
-     * the second process has sent a signed statement about itself (claim.h), `challenge` is that
-     * whole statement.  Otherwise the rest of `challenge` is zero. */
+    /* The message that asks `process` to prove that it is still running.  It is sent when a
+     * newcomer connects with the same member id.  `challenge.process` is the newcomer's id, or 0 if
+     * there is no newcomer.  If the newcomer sent a signed claim (claim.h), `challenge` is a copy
+     * of it. */
     struct claim challenge;
     /* The time since which this node has been waiting for `process` to answer a challenge, and so
      * prove that it is alive.  It is 0 if this node is not waiting.  Repeating the challenge does
      * not change this time. */
     uint64_t challenged_ms;
-    /* The signed claim (claim.h) with which the accepted process last answered a challenge, and so
-     * proved that it is still running.  Empty if there is no answer. */
+    /* The last signed reply by which `process` has proved that it is still running.  Zeroed if
+     * there is none. */
     struct claim answer;
 
     /* The next two flags record pending work.  inbound_enforce_incumbents does that work, and
@@ -63,9 +63,9 @@ struct applicant {
      * number and are always admitted. */
     uint64_t process;
     raft_incarnation incarnation;
-    /* Usually empty.  The connecting process sends a claim if it has learned that a second process
-     * runs on a copy of its data directory.  This node passes the claim on to that second process,
-     * which uses it to decide whether it must stop (claim.h). */
+    /* The applicant's signed statement that it, and not the incumbent, should keep running
+     * (claim.h).  This node forwards the statement to the incumbent.  Zeroed unless the applicant
+     * already knows that both run with the same member id. */
     struct claim claim;
 };
 

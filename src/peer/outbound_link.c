@@ -56,10 +56,9 @@ enum {
     LINGER_BYTES = 64 * 1024,
     BACKOFF_MIN_MS = 50, /* The first delay before a reconnect.  Each further failure doubles it. */
     BACKOFF_MAX_MS = 1000,
-    /* While the cluster's shared TLS secret is being rotated, a node has several keys, and prefers
-     * the first.  If the peer lacks that key, the connection uses another one.  After this many
-     * ping intervals, the link reconnects, in case the peer has been given the first key by
-     * then. */
+    /* During a rotation of the TLS keys, a peer may lack this node's preferred key, and the link
+     * then uses a fallback key.  Such a link reconnects after this many ping intervals, to try the
+     * preferred key again. */
     KEY_RETRY_INTERVALS = 8,
     IO_SIZE = 1024 * 1024,
 };
@@ -211,23 +210,21 @@ static struct http_client_request request_on(const struct link *link)
                                          .response_timeout_ms = config->response_timeout_ms };
 }
 
-/* Call when `link` is stuck.  Records a stall if the likely cause is a network that drops large
- * packets.  The sign of such a network is that the bulk connection, which carries log entries, is
- * stuck while the peer still answers small messages.
- *
- * A hanging connection attempt does not count if this node cannot connect to the peer at all
- * (`cannot_dial`), because it would hang with any packet size. */
+/* Call when `link` gets no response.  Marks the path to the peer as blocked if the likely cause is
+ * a network that drops large packets.  The sign is that the bulk connection hangs while the control
+ * connection, with its small messages, still works. */
 static void note_stall(struct link *link)
 {
     bool is_open = link->state != LINK_CONNECTING;
+    /* If this node cannot connect to the peer at all, a hanging connection attempt says nothing
+     * about packet sizes. */
     bool can_dial = !link->cannot_dial && !link->to->control->cannot_dial;
     if (link->lane == LANE_BULK && control_link_works(link->to) && (is_open || can_dial))
         path_on_stall(&link->to->path, is_open && !link->full_segments);
 }
 
-/* Returns true if `link` is the connection for log entries (LANE_BULK), and must still be tested
- * after a stall.  The test sends large blocks of filler bytes (padding), which the peer confirms,
- * to prove that the network does not drop large packets (path_check.h). */
+/* Returns true if `link` must send blocks of filler bytes (padding), to test whether large messages
+ * reach the peer. */
 static bool needs_padding_test(const struct link *link)
 {
     return link->lane == LANE_BULK && link->to->path.paddings_due > 0;
@@ -349,7 +346,8 @@ static bool is_call_request(unsigned char type)
     return type >= ANSWER_CALL && type < ANSWER_CALL + LANES;
 }
 
-/* Returns the total size of an answer (enum answer) whose first byte is `type`. */
+/* The peer sends short control codes back on this connection (enum answer).  Returns the size of
+ * the one that begins with the byte `type`, including that byte. */
 static size_t answer_size(unsigned char type)
 {
     if (type == ANSWER_CHALLENGE)
@@ -357,9 +355,8 @@ static size_t answer_size(unsigned char type)
     return is_call_request(type) ? TICKET_ANSWER_SIZE : 1;
 }
 
-/* Handles the short messages (enum answer) that the peer sends back on this connection.  Any byte
- * shows that the peer is alive.  An ANSWER_CHALLENGE needs a signed response, and signing is
- * expensive.  So if the buffer holds several challenges, only the last one gets a response. */
+/* Handles the control codes (enum answer) that the peer sends back on this connection.  Any byte
+ * shows that the peer is alive.  Always returns true, which keeps the connection open. */
 static bool read_answers(void *arg, struct evbuffer *in)
 {
     struct link *link = arg;
@@ -387,6 +384,8 @@ static bool read_answers(void *arg, struct evbuffer *in)
     link->pings = 0;
     if (link->state == LINK_RENEWING)
         enter(link, LINK_RENEWING, link->endpoint->config.response_timeout_ms);
+    /* Respond only to the last challenge that was read.  It supersedes the earlier ones, and each
+     * response costs a signature. */
     if (challenge.process != 0)
         answer_challenge(link, &challenge);
     return true;
@@ -418,11 +417,10 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         disconnect(link);
         endpoint_wake(link->endpoint);
     } else {
-        /* The connection has closed.  One unanswered ping is normal, but two mean that the
-         * connection was already stuck.  This node's timeout usually catches a stuck connection and
-         * calls note_stall.  But on a connection that the peer opened, the peer may time out first
-         * and close it.  So call note_stall here too. */
-        if (link->pings > 1)
+        /* One unanswered ping is normal.  Two mean that the connection was already hanging before
+         * it closed. */
+        bool was_hanging = link->pings > 1;
+        if (was_hanging)
             note_stall(link);
         link->key = 0;
         fail_unreachable(link, "response", "connection closed");
@@ -452,7 +450,8 @@ static void note_reachable(struct link *link)
 static void become_open(struct link *link)
 {
     link->backoff_ms = BACKOFF_MIN_MS;
-    link->ping_intervals = 0;
+    link->fallback_key_intervals = 0;
+    link->next_probe_key = 0;
     link->ticket = 0;
     enter(link, LINK_OPEN, link->endpoint->config.response_timeout_ms / PINGS_MAX);
     send_padding_if_due(link);
@@ -563,9 +562,8 @@ static void on_no_response(struct link *link, const struct http_client_response 
     link->key = 0;
     update_hint(link, response, false);
     if (response->failure == HTTP_CLIENT_HANDSHAKE || response->failure == HTTP_CLIENT_RESPONSE) {
-        /* The peer was reached, but the TLS handshake or the response did not complete.  The
-         * network may be dropping large packets, such as those that carry certificates.  note_stall
-         * decides whether to count this failure as a sign of that. */
+        /* The TCP connection succeeded, but the exchange did not finish.  The network may be
+         * dropping large packets, such as those that carry TLS certificates. */
         note_stall(link);
     }
     request_call_back(link);
@@ -672,15 +670,12 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     request.headers = headers;
     request.body = slice_of(envelope, sizeof envelope);
     request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
-    /* Some networks drop large packets, which stalls a connection with full-size TCP segments.
-     * This link can recover from that only on the connection that it opens for its own messages
-     * (`done` is on_response), by reconnecting with small segments.  All other connections
-     * therefore use small segments from the start: probes, and those that we open for the peer to
-     * send on. */
-    request.full_segments = done == on_response && link->full_segments;
-    /* On such a network, this request hangs until its timeout, and only then does this node switch
-     * to small segments.  The peer may need another timeout to do the same in its direction.  To
-     * recover sooner, halve the timeout if the control connection shows that the peer is alive. */
+    bool is_for_sending_messages = done == on_response;
+    /* Full-size TCP segments are faster, but some networks drop them.  A probe or a call-back
+     * therefore always uses small segments. */
+    request.full_segments = is_for_sending_messages && link->full_segments;
+    /* The peer is known to be up, so silence suggests that the full-size segments are being
+     * dropped.  Halve the timeout to find that out sooner. */
     if (request.full_segments && control_link_works(link->to))
         request.response_timeout_ms /= 2;
     return http_client_start(endpoint->base, &request, done, arg);
@@ -738,14 +733,8 @@ void link_adopt(struct link *link, struct http_request *request, uint64_t proces
     become_open(link);
 }
 
-/* Handles the result of a probe of the peer's address.  Probes are sent while this node cannot
- * connect to the peer, and so uses a connection that the peer opened (`cannot_dial`).
- *
- * If a Holdfast node answers the probe, clear `cannot_dial`.  The link then opens its own
- * connection again, and verifies the identity of the node that it reaches.
- *
- * But keep `cannot_dial` if the answer comes from a second process that uses the peer's id.  That
- * process must not displace the peer process that is already connected. */
+/* Handles the result of a probe, a request that tests whether this node can connect to the peer
+ * again.  Clears `cannot_dial` if the probe has succeeded. */
 static void on_probed(void *arg, const struct http_client_response *response)
 {
     struct link *link = arg;
@@ -757,38 +746,39 @@ static void on_probed(void *arg, const struct http_client_response *response)
         note_other_server(link, response, note_failure);
     } else {
         struct applicant applicant = greeting_applicant(link->endpoint, link->to->id, response);
-        if (may_talk_to(link, &applicant))
+        /* The probe has failed if it reached a duplicate: a second process with the peer's id. */
+        bool has_reached_duplicate = !may_talk_to(link, &applicant);
+        if (!has_reached_duplicate)
             link->cannot_dial = false;
     }
 }
 
 /* ---- Timers and flushing */
 
-/* Returns true if the open connection should be replaced by a new one.  The reasons are, in the
- * order of the checks:
- *
- *   - This node's certificates or keys have changed.
- *   - The connection is a `tunnel`, which the peer opened because this node could not reach it.
- *     A tunnel is replaced if the peer asks for that (`renew_requested`), or if this node can
- *     reach the peer again (`cannot_dial` is false).
- *   - The connection has the wrong TCP segment size.  Small segments work around a network that
- *     drops large packets (path_check.h), and that problem can come and go.
- *   - The connection does not use the first (preferred) of this node's cluster keys.  The peer
- *     may have been given that key by now, so it is time to try it again. */
+/* Returns true if the open connection should be replaced by a new one.  Call once per ping
+ * interval. */
 static bool must_renew(struct link *link)
 {
     if (link->state != LINK_OPEN)
         return false;
     if (link->tls_generation != endpoint_tls_generation(link->endpoint))
         return true;
-    if (link->tunnel != NULL)
-        return link->renew_requested || !link->cannot_dial;
-    if (link->pings == 0 && link->full_segments != wants_full_segments(link))
+    bool was_opened_by_peer = link->tunnel != NULL;
+    bool can_connect_to_peer = !link->cannot_dial;
+    if (was_opened_by_peer)
+        return link->renew_requested || can_connect_to_peer;
+    bool has_unanswered_ping = link->pings > 0;
+    /* The maximum TCP segment size is set when a connection opens, so changing it takes a new
+     * connection. */
+    bool has_wrong_segment_size = link->full_segments != wants_full_segments(link);
+    if (has_wrong_segment_size && !has_unanswered_ping)
         return true;
     if (link->key == 0)
         return false;
-    link->ping_intervals++;
-    return link->ping_intervals > KEY_RETRY_INTERVALS;
+    /* The peer did not accept the preferred TLS key, 0, so this connection uses a fallback key.
+     * Retry key 0 after a while, because the peer may have been given that key since. */
+    link->fallback_key_intervals++;
+    return link->fallback_key_intervals > KEY_RETRY_INTERVALS;
 }
 
 static void on_timer(evutil_socket_t fd, short what, void *arg)
@@ -805,13 +795,12 @@ static void on_timer(evutil_socket_t fd, short what, void *arg)
         fail_unreachable(link, "response", "no response: timed out");
     } else {
         ping(link);
-        /* If `tunnel` is set, this node could not connect to the peer, and the peer opened the
-         * connection instead.  Keep testing whether this node can connect by now.  The peer may
-         * accept only some of this node's TLS cluster keys, so `ping_intervals` selects the next
-         * key for each test. */
+        /* The peer had to open this connection (`tunnel`), because this node could not connect.
+         * Keep testing whether this node can connect by now. */
         if (link->tunnel != NULL && link->probe == NULL) {
-            link->probe = post_envelope(link, link->ping_intervals, "", on_probed, link);
-            link->ping_intervals++;
+            /* The peer might know only one of this node's TLS keys, so each probe tries the next
+             * key.  The TLS code takes the index modulo the number of keys. */
+            link->probe = post_envelope(link, link->next_probe_key++, "", on_probed, link);
         }
     }
 }
@@ -832,13 +821,11 @@ void link_flush(struct link *link)
 {
     if (!link->endpoint->started)
         return;
-    /* If the peer reports a second process with this node's id, keep reconnecting even with no
-     * frames to send.  The request that opens a connection carries our signed statement (claim.h),
-     * which the peer relays to the second process.  The two processes need each other's statements
-     * to decide which of them must stop. */
-    bool must_greet = link->lane == LANE_CONTROL && link->to->reports_duplicate;
+    /* If the peer reports a second process with this node's id, reconnect even with nothing to
+     * send.  The connection handshake is how this process learns whether it must stop (claim.h). */
+    bool must_resolve_duplicate = link->lane == LANE_CONTROL && link->to->reports_duplicate;
     if (link->state == LINK_CLOSED &&
-        (link->queue.n > 0 || needs_padding_test(link) || must_greet)) {
+        (link->queue.n > 0 || needs_padding_test(link) || must_resolve_duplicate)) {
         connect_link(link);
     } else if (link->state == LINK_OPEN && link->queue.n > 0 && link->endpoint->own.may_send) {
         struct timeval delay = { link->linger_ms / 1000, link->linger_ms % 1000 * 1000 };

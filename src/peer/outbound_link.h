@@ -71,13 +71,11 @@ struct link {
     /* Which cluster key the TLS handshake uses: 0 or 1.  A cluster key is a TLS secret that all
      * nodes share.  A node has two such keys while the operator is replacing one with the other. */
     unsigned key;
-    /* Counts ping intervals since the connection opened.  The count matters only if this node has
-     * several cluster keys:
-     *   - On a connection that this node opened with a key other than 0, the link reconnects after
-     *     KEY_RETRY_INTERVALS intervals, to try the preferred key 0 again.
-     *   - On a connection that the peer had to open, this node regularly tests whether it can now
-     *     open one itself.  Each test uses the key `ping_intervals` modulo the number of keys. */
-    uint32_t ping_intervals;
+    /* How many ping intervals this connection has used a `key` other than the preferred key 0.
+     * After KEY_RETRY_INTERVALS, the link reconnects to try key 0 again. */
+    uint32_t fallback_key_intervals;
+    /* The index of the TLS key for the next test connection to the peer (`probe`). */
+    uint32_t next_probe_key;
     /* True if the connection uses full-size TCP segments.  False if it uses small segments, which
      * get through networks that drop large packets (path_check.h). */
     bool full_segments;
@@ -121,10 +119,9 @@ struct address {
     /* True if this node cannot connect, and should ask the peer to open the connection.
      * call_back_run sends the request and clears the flag. */
     bool needs_call_back;
-    /* A peer that cannot connect to this node asks this node to open the connection instead.  The
-     * request has a random number, which this node must present when it connects.  This array holds
-     * that number for each lane (kind of connection), or 0 if there is no request.  call_back_run
-     * opens the connection and clears the number. */
+    /* A peer that cannot connect to this node asks this node to open the connection instead.  Its
+     * request includes a random number, the ticket, which this node must present when it connects.
+     * One ticket per kind of connection, or 0 if no request is pending. */
     uint64_t call_tickets[LANES];
 };
 

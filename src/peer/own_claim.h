@@ -17,34 +17,30 @@ struct own_claim {
      * had time to report whether another process is running with the same member id
      * (start_hold.h). */
     bool may_send;
-    /* Another process may run on a copy of this data directory.  If that rival must stop, this is
-     * its `process` number, and otherwise 0.  Only the latest rival is remembered.
-     *
-     * To stop the rival, this process sends a signed statement (claim.h) on each new connection to
-     * a peer.  The peer relays the statement to the rival. */
+    /* The random id of a duplicate that must stop, or 0 if none is known.  A duplicate is a process
+     * that runs on a copy of this data directory.  The peers relay the demand to stop. */
     uint64_t rival;
 };
 
-/* Draws the random number that identifies this process.
+/* Draws the random id of this process.
  *
- * The caller must already hold the lock on the data directory, so that no earlier process on this
- * directory can learn the number.  A message that names the number and is signed with the
- * directory's key then proves that its signer runs on a copy of the directory.  This process may
- * stop because of such a message (claim.h). */
+ * Call only after locking the data directory, which ensures that the previous process on this
+ * directory has exited.  Otherwise that process could learn the id from a peer, and sign a claim
+ * that names it.  This process would take that claim as proof of a running duplicate
+ * (claim_proves_copy). */
 void own_claim_init(struct own_claim *own);
 
-/* When two processes run on copies of one data directory, they exchange signed statements, called
- * claims, to decide which one must stop (claim.h).  Writes to `out` this process's claim, addressed
- * to the other process, whose random process number is `rival`.  Returns false if `rival` is 0, or
- * if the data directory has no secret key yet. */
+/* Stores in `out` a signed statement of this process's start time, term and commit index.  `rival`
+ * is the id of the process to which the statement is addressed.  Returns false if `rival` is 0, or
+ * if the data directory has no signing key yet. */
 bool own_claim_against(const struct own_claim *own, const struct network_events *node,
                        uint64_t rival, struct claim *out);
 
-/* Handles a signed statement (claim.h) from another process, which `peer` has relayed.  Ignores it
- * unless it proves that the signer is running on a copy of our data directory.  One of the two
- * processes must then stop, and claim_outranks decides which.  If our process loses, calls
- * `node->on_duplicate_wins`, which stops the node.  Otherwise records the signer in `own->rival`.
- */
+/* Handles a claim (claim.h) that `peer` has relayed.  Does nothing unless the claim proves that a
+ * duplicate process is running on a copy of this data directory.
+ *
+ * If the duplicate wins (claim_outranks), calls `node->on_duplicate_wins`, which stops this node.
+ * If this process wins, records the duplicate in `own->rival`. */
 void own_claim_on_rival(struct own_claim *own, const struct network_events *node, raft_id peer,
                         const struct claim *claim);
 

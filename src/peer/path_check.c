@@ -39,7 +39,11 @@ void path_on_padding_confirmed(struct path *path)
 {
     if (path->paddings_due > 0)
         path->paddings_due--;
-    if (path->state == PATH_BLOCKED && (path->paddings_due == 0 || !path->padding_test_failed))
+    /* The peer has received one message of filler bytes (padding), which normally shows that the
+     * path works.  But a firewall may pass one padding and drop the rest.  So if the path has
+     * stalled on paddings before, wait until all of them are confirmed. */
+    bool must_wait = path->padding_test_failed && path->paddings_due > 0;
+    if (path->state == PATH_BLOCKED && !must_wait)
         path->state = PATH_SUSPECT;
 }
 

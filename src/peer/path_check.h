@@ -1,21 +1,17 @@
 /* path_check.h - detects and works around a network that drops large packets on the way to a peer.
  *
- * A VPN or an overlay network with a wrong MTU silently drops large packets.  Heartbeats still
- * arrive, but the bulk connection, which carries log entries, stalls for ever.  This node then
- * reconnects with small TCP segments.  To test the new connection, it sends *padding*: a large
- * block of filler bytes, whose arrival the peer confirms.  The path to each peer is in one of these
- * states:
+ * A VPN with a wrong MTU silently drops large packets.  Heartbeats still arrive, but the connection
+ * that carries log entries stalls.  This node then reconnects with small TCP segments.  The path to
+ * each peer is in one of these states:
  *
  *   OK       No problem is known.
- *   BLOCKED  The bulk connection has stalled.  A stall leads here from any state.
- *   SUSPECT  The peer has confirmed the padding, so small segments work.  A test request on a
- *            separate connection now tries full-size segments.  If they arrive, the path is OK.
- *   NARROW   The full-size segments were lost.  The path is OK once a later test succeeds.
+ *   BLOCKED  The connection has stalled.  To test whether small segments help, this node sends
+ *            filler bytes (padding) until the peer confirms their arrival.
+ *   SUSPECT  Small segments have helped, so the MTU is the suspected cause.  To check, this node
+ *            sends a dummy HTTP request in full-size segments, on a new connection.
+ *   NARROW   The dummy request was lost.  The path is OK again once such a request gets through.
  *
- * After a stall, this node sends a block of padding with every ping until the peer has confirmed
- * PINGS_MAX blocks.  Normally the first confirmed block already ends BLOCKED.  But a firewall may
- * let one block through and drop what follows.  So if the connection stalls again during the
- * series, a new series begins, and only its last block ends BLOCKED. */
+ * docs/internals/PROTOCOL.md, "Large packets", has the details. */
 #ifndef PEER_PATH_CHECK_H
 #define PEER_PATH_CHECK_H
 
@@ -36,17 +32,15 @@ struct path {
      * the peer confirms.  This is the number of confirmations still needed to pass the test, or 0
      * if no test is running. */
     uint32_t paddings_due;
-    /* True if the test has failed: the connection stalled again during the test, although it
-     * already used small TCP segments.  The path then stays PATH_BLOCKED until `paddings_due`
-     * reaches 0.  Without this flag, the first confirmed block ends PATH_BLOCKED. */
+    /* True if the connection has stalled again during the test, even with small TCP segments. */
     bool padding_test_failed;
     /* The HTTP request that is testing whether full-size TCP segments reach the peer, or NULL. */
     struct http_client *check;
 };
 
-/* Records that the bulk connection, which carries log entries to the peer, has stalled.  Sets the
- * state to PATH_BLOCKED.  Pass true for `had_small_segments` if the connection was established and
- * already used small TCP segments.  Such a stall can set `padding_test_failed`. */
+/* Records that the connection that carries log entries has stalled, and sets the state to
+ * PATH_BLOCKED.  Pass true for `had_small_segments` if the connection was established and used
+ * small TCP segments.  Such a stall suggests that packet size is not the only problem. */
 void path_on_stall(struct path *path, bool had_small_segments);
 /* Records that the peer has confirmed receiving a large block of filler bytes (padding).  The
  * confirmation shows that large messages reach the peer. */

@@ -9,13 +9,13 @@
 #include <holdfast/peer.h>
 #include <holdfast/raft.h>
 
-/* One attempt by this node to connect to a peer at the peer's request.  A peer that cannot connect
- * to this node asks for such a call, and then sends its messages over the new connection
- * (inbound.h). */
+/* A call-back to a peer that cannot connect to this node, for example because this node is behind
+ * NAT.  At the peer's request, this node opens the connection, and the peer then sends its messages
+ * over it (inbound.h, "Calling back"). */
 struct peer_call {
     struct http_client *greeting; /* The HTTP request under way, or NULL if there is no attempt. */
-    /* This node's outgoing link to the same peer, for the same kind of traffic (control or bulk).
-     * It supplies the address and the settings. */
+    /* The call-back connects with the address and the settings of this link, which is this node's
+     * ordinary link to the peer for the same kind of traffic (control or bulk). */
     struct link *link;
     const struct peer_table *peers;
     uint64_t ticket;

@@ -32,18 +32,15 @@ static bool awaits_first_answer(const struct peer_links *peer, uint64_t age_ms)
 static bool must_hold(const struct endpoint *endpoint, const struct peer_table *peers)
 {
     uint64_t age_ms = clock_monotonic_ms() - endpoint->started_ms;
-    /* Keep holding back messages while a peer reports another process with this node's id, because
-     * two processes must not act as one member.
-     *
-     * The other process may already be dead, for example if this node has just restarted.  The peer
-     * needs one response timeout to notice that.  A second timeout gives this node time to
-     * reconnect and learn that the other process is gone.  So messages are delayed for at most two
-     * timeouts after the start. */
-    uint64_t contest_ms = 2 * (uint64_t)endpoint->config.response_timeout_ms;
+    /* Send nothing while a peer reports a second process with this node's id, but wait at most this
+     * long.  After a restart, the report is a false alarm: the peer has not noticed yet that the
+     * old process is dead.  The peer needs one timeout to notice, and this node one to
+     * reconnect. */
+    uint64_t duplicate_wait_ms = 2 * (uint64_t)endpoint->config.response_timeout_ms;
     for (uint32_t i = 0; i < peers->n; i++) {
         const struct peer_links *peer = peers->at[i];
         if (awaits_first_answer(peer, age_ms) ||
-            (age_ms < contest_ms && peer->address.reports_duplicate))
+            (age_ms < duplicate_wait_ms && peer->address.reports_duplicate))
             return true;
     }
     return false;

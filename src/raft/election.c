@@ -115,20 +115,17 @@ static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 }
 
 /* Returns true if this server may vote for `candidate` in the current term.  The rule is "votedFor
- * is null or candidateId" (paper, Figure 2), with two restrictions.
- *
- * First, a server that already knows this term's leader casts no new vote, because the vote could
- * only disrupt the cluster.
- *
- * Second, a server whose log is still empty, as in a new cluster, does not repeat its vote if the
- * same candidate asks again.  The candidate may have won this term, lost its disk, and started
- * over.  If it won the same term again, it could write different entries with the same index and
- * term.  A server with log entries may repeat its vote, because it refuses a candidate with an
- * empty log anyway (§5.4.1). */
+ * is null or candidateId" (paper, Figure 2), with two restrictions. */
 static bool may_vote(const struct raft *r, raft_id candidate)
 {
-    if (r->vote == candidate)
+    if (r->vote == candidate) {
+        /* In a new cluster's first election, do not grant the same candidate a vote twice.  It may
+         * have won this term, lost its disk, and started over from term 0.  Winning the term again
+         * would let it write different entries with the same index and term.  Later elections catch
+         * such a candidate by its short log, but this voter's log is still empty. */
         return !members_bootstrapping(r);
+    }
+    /* Once this term's leader is known, a new vote could only disrupt the cluster. */
     return r->vote == 0 && r->leader == 0;
 }
 
@@ -165,10 +162,11 @@ static void on_pre_vote(struct raft *r, const struct raft_msg *msg)
     reply->vote_reply.candidate = msg->incarnation;
 }
 
-/* Implements the RequestVote RPC (Raft paper, Figure 2).  This server deliberately does not check
- * that its configuration lists the candidate, or even itself.  That configuration may be out of
- * date, and in a newer one the candidate may need this server's vote (thesis 4.1; pitfall B12 in
- * docs/internals/TESTING.md). */
+/* Implements the RequestVote RPC (Raft paper, Figure 2).
+ *
+ * There is deliberately no check that the candidate and this server are members.  This server's
+ * configuration may be out of date, and in a newer one the candidate may need this server's vote
+ * (thesis 4.1; pitfall B12 in docs/internals/TESTING.md). */
 void on_vote(struct raft *r, const struct raft_msg *msg)
 {
     if (r->config.witness)
@@ -192,11 +190,9 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     bool granted = msg->term == r->term && may_vote(r, msg->from) && up_to_date(r, msg);
     if (granted)
         r->vote = msg->from;
-    /* A leader that this request has just deposed must give the election time to finish, even if it
-     * refuses its vote (paper §5.6).  become_follower has set a timeout that covers only network
-     * delays, but each voter must also write its vote to disk.  With slow disks, that timeout would
-     * expire first, and this server would campaign and depose the winner.  So switch to the longer
-     * timeout, WAIT_FOR_VOTES. */
+    /* Give the election time to finish.  WAIT_FOR_VOTES allows for the voters' disk writes, unlike
+     * the normal timeout (paper §5.6).  A deposed leader must wait that long even if it refused its
+     * vote.  Otherwise, with slow disks, it would campaign too early and depose the winner. */
     if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);
@@ -216,24 +212,22 @@ static bool is_for_other_incarnation(const struct raft *r, const struct raft_msg
     return msg->vote_reply.candidate != r->config.incarnation;
 }
 
-/* Returns true if this server still counts the votes for its candidacy in the current term.
- *
- * A candidate that times out becomes a pre-candidate again, in the same term, and keeps counting
- * votes.  Otherwise, with slow disks, the votes could arrive too late in every election, and no
- * candidate would ever win.  A voter sends its delayed vote before it answers the new pre-vote
- * request.  So the votes can elect this server before the pre-votes make it start another term. */
+/* Returns true if this server still counts the votes for its candidacy in the current term. */
 static bool awaits_votes(const struct raft *r)
 {
-    return r->role == RAFT_CANDIDATE ||
-           (r->role == RAFT_PRECANDIDATE && (r->granted[r->self] & GRANT_VOTE) != 0);
+    if (r->role == RAFT_CANDIDATE)
+        return true;
+    if (r->role != RAFT_PRECANDIDATE)
+        return false;
+    /* A candidate whose election times out becomes a pre-candidate again, in the same term.  It
+     * keeps counting late votes, or voters with slow disks could make every election fail. */
+    bool was_candidate_in_this_term = (r->granted[r->self] & GRANT_VOTE) != 0;
+    return was_candidate_in_this_term;
 }
 
 /* Counts a reply only if it answers the request that this server is waiting on.  Replies can arrive
  * late: a pre-vote must never be counted as a real vote, and a vote from an earlier term must not
- * be counted at all.
- *
- * This function does not update our term.  on_message has already adopted a higher term from any
- * reply other than a granted pre-vote. */
+ * be counted at all.  The caller, on_message, has already updated this server's term if needed. */
 void on_vote_reply(struct raft *r, const struct raft_msg *msg)
 {
     bool pre = msg->vote_reply.pre;

@@ -30,7 +30,7 @@ void follow_leader(struct raft *r, raft_id leader)
 }
 
 /* Returns the position in `entries` of the first entry that the log lacks, or msg->append.n if the
- * log has all of them.  Compacted entries count as present: they are committed, and so are the same
+ * log has all of them.  Compacted entries count as present, because committed entries are the same
  * on every server (paper §5.4.3). */
 static uint32_t first_new(const struct raft *r, const struct raft_msg *msg,
                           const struct raft_entry *entries)
@@ -104,13 +104,10 @@ void append_refuse(struct raft *r, const struct raft_msg *msg)
 static bool prev_matches(const struct raft *r, const struct raft_msg *msg)
 {
     raft_index prev = msg->append.prev;
-    /* The terms of the entries before `r->log.base` are unknown.  Normally those entries are
-     * committed and compacted, so they match every leader's log.
-     *
-     * There is one exception.  After thousands of terms without a commit, the core forgets the
-     * terms of the oldest entries, which can move the base past the commit index.  The uncommitted
-     * entries before the base then cannot be compared with the leader's, so refuse the append
-     * rather than overwrite them. */
+    /* The terms before `log.base` are forgotten, so they cannot be compared.  Committed entries
+     * need no comparison, because they match every leader's log.  But after thousands of terms
+     * without a commit, even uncommitted entries are forgotten.  Assume a mismatch then, so that no
+     * acknowledged entry is overwritten (docs/internals/RAFT.md, "The term index"). */
     if (prev < r->log.base)
         return r->log.base <= r->commit;
     return prev <= r->log.last && terms_at(&r->log, prev) == msg->append.prev_term;

@@ -45,19 +45,18 @@ raft_msec raft_quorum_contact(const struct raft *r, raft_msec now)
     return members_quorum_value(r, contact);
 }
 
-/* Returns the time at which the leader considers a member silent for too long.  `contact` is when
- * the member last answered.  Normally the next answer is due within the network timeout.
- *
- * `quorum_timer_start` is when this server became leader, or last changed the configuration.  The
- * first answer after that can be slow, because the member may have to write a new term to disk.  So
- * that answer is due within the commit timeout, which allows for a disk write, counted from
- * `quorum_timer_start`. */
+/* Returns the time by which a member must answer the leader again.  `contact` is when the member
+ * last answered. */
 raft_msec contact_deadline(const struct raft *r, raft_msec contact)
 {
-    raft_msec deadline = contact > r->quorum_timer_start
-                             ? contact + raft_network_timeout(r)
-                             : r->quorum_timer_start + raft_commit_timeout(r);
-    return deadline + r->latency.pause_ms;
+    /* Even a healthy member is silent while it waits for a disk read. */
+    raft_msec disk_read_ms = r->latency.pause_ms;
+    bool has_answered = contact > r->quorum_timer_start;
+    if (has_answered)
+        return contact + raft_network_timeout(r) + disk_read_ms;
+    /* Before its first answer, the member may have to write a new term to disk.  Unlike the network
+     * timeout, the commit timeout allows for a disk write. */
+    return r->quorum_timer_start + raft_commit_timeout(r) + disk_read_ms;
 }
 
 static raft_msec quorum_deadline(const struct raft *r)

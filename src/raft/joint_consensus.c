@@ -36,7 +36,6 @@ static void leave_joint(const struct raft_members *joint, struct raft_members *n
     }
 }
 
-/* Returns true if `a` has a voter that is not a voter in `b`. */
 static bool has_voter_not_in(const struct raft_members *a, const struct raft_members *b)
 {
     for (uint32_t i = 0; i < a->n; i++) {
@@ -121,9 +120,8 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
 /* Returns true if the configuration `new` turns a witness (a member without a log) into a full
  * member, or the reverse.  The caller refuses such a change.
  *
- * A learner is exempt until the leader knows its incarnation (the id of its data directory).  An
- * operator may add a learner in advance, and the node says only when it joins whether it is a
- * witness. */
+ * A learner that has not joined yet is exempt, because only the node itself knows whether it is a
+ * witness.  Such a learner has no incarnation (the id of its data directory) on record. */
 static bool changes_witness_flag(const struct raft *r, const struct raft_members *new)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
@@ -206,13 +204,13 @@ enum raft_status on_change(struct raft *r, const struct raft_members *wanted)
     return RAFT_OK;
 }
 
-/* A removed "leader steps down (returns to follower state) once it has committed the C_new log
- * entry" (paper §6).  First it sends heartbeats, so that the members learn of the commit.  It also
- * asks the most up-to-date voter to campaign at once, which saves the cluster an election timeout
- * (thesis 3.10). */
+/* Steps down after this leader has committed the configuration that removes it (paper §6). */
 static void step_down_removed(struct raft *r)
 {
+    /* The last heartbeats tell the members that the configuration is committed. */
     heartbeat_all(r, true);
+    /* Ask the most up-to-date voter to campaign at once, which saves the cluster an election
+     * timeout (thesis 3.10). */
     uint32_t successor = transfer_most_advanced(r);
     if (r->transfer_to == 0 && successor < r->members.n) {
         raft_message(r, RAFT_TIMEOUT_NOW, r->members.at[successor].id);

@@ -7,9 +7,9 @@
  * refuses votes until 1520.  The leader counts from 1000, subtracts a tenth for clock drift, and
  * relies on the promise until 1450.
  *
- * To measure staleness, a follower puts a number, the ping, into its heartbeat reply.  The leader's
- * next heartbeat echoes the ping as `pong`.  The follower then knows that the commit index in that
- * heartbeat covers everything that was committed before it sent the ping.
+ * To measure staleness, a follower puts a sequence number, `ping`, into its heartbeat reply, say at
+ * time 2000.  The leader copies the number into the `pong` field of its next heartbeat.  The echo
+ * proves that the leader read that heartbeat's commit index at time 2000 or later.
  *
  * Both measurements count from when a message was sent, never from when its answer arrived, because
  * the answer may have waited in a socket while this process was paused.
@@ -51,14 +51,11 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
         p->timed_round = r->round;
         p->timed_sent_at = r->now;
     }
-    /* The follower has sent a number, `ping`, to find out how stale its commit index is.  Send the
-     * number back as `pong`.  This tells the follower: "this heartbeat's commit index covers
-     * everything that was committed up to `behind_ms` before your ping".
+    /* Tell the follower how fresh this heartbeat's commit index is.  The index is sure to be up to
+     * date only as of `confirmed`, when a majority last acknowledged this leader.
      *
-     * `behind_ms` is needed because this leader may have been replaced without knowing it.  A
-     * majority last followed this leader at the time `confirmed`, and a newer leader may have
-     * committed entries since.  So if the ping arrived 30 ms after `confirmed`, `behind_ms` is
-     * 30. */
+     * The servers share no clock.  So express `confirmed` relative to a message that both know: the
+     * follower's heartbeat reply with the sequence number `p->ping`. */
     raft_msec behind = confirmed < p->ping_received ? p->ping_received - confirmed : 0;
     if (p->ping == 0 || confirmed == 0 || behind > UINT32_MAX)
         return;
@@ -101,15 +98,14 @@ raft_msec raft_lease(const struct raft *r)
 
 /* ---- On a follower */
 
-/* Call when `heartbeat` echoes this follower's latest ping.  Records how fresh the heartbeat's
- * commit index is: it covers every entry that was committed before the time `fresh_as_of`.
- *
- * The leader sent the heartbeat after it got the ping, so that time is normally `ping_sent`.  But
- * the leader may have been replaced without knowing it.  Its commit index is known to be current
- * only up to the moment at which a majority last confirmed it as leader.  `behind_ms` says how long
- * before the ping's arrival that moment was, so subtract `behind_ms`. */
+/* Records the heartbeat's commit index, and the time as of which that index is known to be up to
+ * date.  Call only if `heartbeat` echoes `r->ping`, the sequence number that this follower has put
+ * into its heartbeat replies since the time `r->ping_sent`. */
 static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
+    /* The leader vouches for its commit index as of `behind_ms` before it received `r->ping`.  This
+     * follower knows only when it sent that number.  That time is earlier, so using it errs on the
+     * safe side: the index looks older than it is. */
     raft_msec behind = heartbeat->heartbeat.behind_ms;
     if (behind > r->ping_sent || r->ping_sent - behind < r->fresh_as_of)
         return;
@@ -124,12 +120,14 @@ static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply)
 {
     uint64_t pong = heartbeat->heartbeat.pong;
-    if (pong == r->ping)
+    bool is_ping_echoed = pong == r->ping;
+    if (is_ping_echoed)
         on_pong(r, heartbeat);
-    /* Each heartbeat reply carries a ping number, which the leader echoes as `pong`.  Start a new
-     * ping if the leader has echoed the current ping, or has received none yet.  If the leader
-     * echoed an older ping, the current ping is still on its way. */
-    if (pong == r->ping || pong == 0) {
+    /* To measure staleness, this follower puts a sequence number (`ping`) into its replies, and the
+     * leader echoes the last number that it has received (`pong`).  While the echo is an older
+     * number, keep sending the current one, or the echo might never catch up. */
+    bool echoes_older_ping = pong != 0 && !is_ping_echoed;
+    if (!echoes_older_ping) {
         r->ping++;
         r->ping_sent = r->now;
     }

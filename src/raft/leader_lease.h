@@ -6,14 +6,14 @@
 
 #include <holdfast/raft.h>
 
-/* Returns the latest time at which a majority is known to have followed this leader.  No newer
- * leader can have committed an entry before that time, so this leader's commit index was up to date
- * until then.  Returns 0 if no such time is known, or if this server is not the leader. */
+/* Returns the last time at which a majority confirmed this server as leader.  This server's commit
+ * index covers every entry that was committed before that time.  Returns 0 if no such time is
+ * known, or if this server is not the leader. */
 raft_msec lease_confirmed_at(const struct raft *r, raft_msec now);
 
-/* Call on the leader for each outgoing heartbeat.  Records the send time, and fills in the
- * heartbeat's `pong` and `behind_ms`, from which the follower learns how stale its commit index is.
- * `confirmed` is the result of lease_confirmed_at. */
+/* Call on the leader for each outgoing heartbeat.  Records the send time, for the lease.  Also
+ * fills in the heartbeat's timing fields, which tell the follower how fresh the heartbeat's commit
+ * index is.  `confirmed` is the result of lease_confirmed_at. */
 void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
                              struct raft_msg *heartbeat);
 
@@ -21,9 +21,9 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
  * to vote for another server. */
 void lease_on_reply(struct raft *r, uint32_t slot, const struct raft_msg *reply);
 
-/* Call on a follower for each heartbeat.  Fills in two fields of `reply`.  `promise_ms` says for
- * how long this server promises not to vote for another server.  `ping` is a number that the leader
- * echoes in a later heartbeat, so that the follower can measure how stale its data is. */
+/* Call on a follower for each heartbeat.  Fills in the timing fields of `reply`, which promise the
+ * leader that this follower will not vote for another server for a while.  Also updates the time
+ * that raft_freshness returns. */
 void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft_msg *reply);
 
 #endif

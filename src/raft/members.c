@@ -121,9 +121,9 @@ uint64_t members_quorum_value(const struct raft *r, const uint64_t *values)
         if (r->members.joint && member->old_voter)
             old[n_old++] = values[i];
     }
-    /* The first election of a new cluster needs the votes of all voters, not just a majority.
-     * Otherwise, A and B could elect a leader without C.  If B then lost its disk and forgot its
-     * vote, B and C could elect a second "first" leader. */
+    /* A new cluster's first election needs all voters.  A voter that loses its disk could vote
+     * twice, and nobody would notice, because the ids of the voters' disks are not recorded yet.
+     * If a majority were enough, that could elect two leaders. */
     if (members_bootstrapping(r))
         return quorum_of_all(new, n_new);
     uint64_t reached = quorum_reached(new, n_new);
@@ -193,15 +193,12 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     add_members(r);
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
-        /* `slot == r->n_slots` means that the server was removed from the configuration.  The
-         * leader still gives it a slot, and keeps sending it the log so that it learns of its
-         * removal.
-         *
-         * A removed witness gets no slot.  A witness stores no log and must not be sent entries.
-         * But slot_is_witness knows only the current members, so the leader would treat a removed
-         * witness as an ordinary follower. */
+        bool is_removed = slot == r->n_slots;
+        /* The leader keeps sending the log to a removed server, so that the server learns of its
+         * removal.  The exception is a witness, a voter without a log, which must never be sent
+         * entries. */
         bool was_witness = i < before->n && before->at[i].witness;
-        if (slot == r->n_slots && i != self && !was_witness && r->role == RAFT_LEADER)
+        if (is_removed && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], departed[i].index > 0 ? departed[i].index : r->members_index);
         if (slot == r->n_slots)
             continue;
@@ -364,23 +361,23 @@ void members_committed(struct raft *r)
 
 void members_install(struct raft *r, raft_index last, const struct raft_members *members, bool keep)
 {
-    uint32_t old = 0, n = 0;
-    while (old < r->n_configs && (!keep || r->configs[old].index <= last))
-        old++;
+    uint32_t n_replaced = 0;
+    while (n_replaced < r->n_configs && (!keep || r->configs[n_replaced].index <= last))
+        n_replaced++;
     struct raft_config_at base = { .index = last, .members = *members };
-    n = r->n_configs - old;
-    /* The snapshot makes the first `old` elements of `configs` obsolete, and its own configuration
-     * replaces them as configs[0].  Normally `old` is at least 1.  It is 0 only if `configs` has
-     * overflowed earlier, so that push() has dropped the obsolete elements already.  In that case
-     * overwrite the oldest remaining element. */
-    if (old == 0) {
-        ASSERT(n > 0);
-        old = 1;
-        n--;
+    uint32_t n_kept = r->n_configs - n_replaced;
+    if (n_replaced == 0) {
+        /* Every stored configuration is newer than the snapshot.  That happens only after `configs`
+         * has overflowed, so there may be no free element for `base`.  Overwrite the oldest
+         * configuration.  It is not needed again, because a log truncation can erase only the
+         * newest one. */
+        ASSERT(n_kept > 0);
+        n_replaced = 1;
+        n_kept--;
     }
-    memmove(&r->configs[1], &r->configs[old], n * sizeof r->configs[0]);
+    memmove(&r->configs[1], &r->configs[n_replaced], n_kept * sizeof r->configs[0]);
     r->configs[0] = base;
-    r->n_configs = n + 1;
+    r->n_configs = n_kept + 1;
     use_latest(r);
 }
 

@@ -23,7 +23,6 @@ uint32_t raft_slot(const struct raft *r, raft_id id);
 bool slot_is_voter(const struct raft *r, uint32_t slot);
 bool slot_is_witness(const struct raft *r, uint32_t slot);
 
-/* Returns true if this server is a voter and no other server is. */
 bool raft_is_only_voter(const struct raft *r);
 
 /* Returns true if the cluster is new and, as far as this server knows, has not elected its first
@@ -39,9 +38,10 @@ bool members_have_other_incarnation(const struct raft *r, raft_id id, raft_incar
 bool members_self_is_leaving(const struct raft *r);
 
 /* `values` has one number for each member, such as its match index.  Returns the largest number
- * that a majority of the voters has reached or exceeded.  In a joint configuration, a majority of
- * the old voters and a majority of the new voters must both have reached it.  In a new cluster's
- * first election, all voters must have reached it. */
+ * that a majority of the voters has reached or exceeded.
+ *
+ * A joint configuration needs a majority of both the old and the new voters.  A new cluster needs
+ * all voters until it has had its first leader. */
 uint64_t members_quorum_value(const struct raft *r, const uint64_t *values);
 
 /* Returns the log index of the latest configuration, committed or not.  Returns 0 if the latest

@@ -71,11 +71,12 @@ void progress_sent_partly(struct progress *p, raft_index last)
 {
     if (last < p->match)
         last = p->match;
-    if (p->state != PROGRESS_REPLICATE || last >= p->next - 1) {
-        /* `next` need not move back.  Either progress_sent has not advanced it, because the state
-         * is not PROGRESS_REPLICATE, or all entries before `next` were really sent. */
+    /* In the other states, sending does not advance `next`, so there is nothing to undo. */
+    if (p->state != PROGRESS_REPLICATE)
         return;
-    }
+    bool is_all_sent = last >= p->next - 1;
+    if (is_all_sent)
+        return;
     bool shortened = false;
     while (p->inflight_n > 0 && inflight_newest(p) > last) {
         p->inflight_n--;

@@ -35,24 +35,22 @@ struct progress {
     /* True while the leader waits for the reply to a probing append or a snapshot offer.  Meanwhile
      * the leader sends no further probe or offer. */
     bool probe_sent;
-    /* True if the last probing append had no entries.  Normally a successful reply ends probing
-     * only if it raises `match`.  The reply to an empty probe may just repeat `match`, and must end
-     * probing too. */
+    /* True if the last probing append had no entries.  A successful reply then ends the probing,
+     * even if the reply does not raise `match`. */
     bool probe_empty;
     /* True if appends sent to this member have gone unanswered for a whole heartbeat interval.  The
      * flag is updated once per interval, and can be true only in the state PROGRESS_REPLICATE. */
     bool is_overdue;
-    /* True if the leader has already retried this member's unanswered messages in the current
-     * heartbeat interval.  Any reply to a heartbeat can trigger such a retry (retry_replication),
-     * and this flag limits the retries to one per interval. */
+    /* True if retry_replication has already acted for this member in the current heartbeat
+     * interval.  The flag limits that function to one retry per interval. */
     bool retried;
-    /* True if the leader has started to resend the unacknowledged appends to this member.  Until
-     * `match` rises or the heartbeat interval ends, the leader then ignores the member's rejections
-     * of appends, so that they do not trigger more resends. */
+    /* True once the leader has moved `next` back to resend the unacknowledged appends.  The leader
+     * then ignores the member's rejections of appends, so that they do not trigger more resends.
+     * Cleared when `match` rises or the heartbeat interval ends. */
     bool resent;
     bool unreachable; /* True from a RAFT_UNREACHABLE event until the member's next reply. */
-    /* If the member is a witness (a voter without a log), the highest index that it was asked to
-     * acknowledge. */
+    /* The highest log index that the leader has asked this member to acknowledge.  Used only if the
+     * member is a witness, which is a voter without a log. */
     raft_index mark_sent;
     raft_msec contact; /* When the member last replied in this term, or 0 if it has not. */
     uint64_t round;    /* The highest heartbeat sequence number that the member has echoed. */
@@ -69,10 +67,9 @@ struct progress {
      * clock. */
     raft_msec promised_until;
 
-    /* The latest `ping` number that the member has sent in a heartbeat reply, or 0.  The leader
-     * echoes the number in its next heartbeat.  The echo shows the member that the heartbeat's
-     * commit index is no older than the ping.  The member uses this to measure how stale its data
-     * may be (leader_lease.c). */
+    /* The sequence number that the member put into its latest heartbeat reply, or 0.  The leader
+     * echoes the number in its next heartbeat.  The member times that round trip to measure how
+     * stale its data may be (leader_lease.c). */
     uint64_t ping;
     raft_msec ping_received;
     /* The values of `match` and `next` at the start of this heartbeat interval. */

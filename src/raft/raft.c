@@ -65,8 +65,8 @@ void raft_init(struct raft *r, const struct raft_config *config, const struct ra
     ASSERT(boot->term >= terms_last(&r->log) && boot->term <= RAFT_NUMBER_MAX);
     ASSERT(boot->vote == 0 || boot->term > 0);
     ASSERT(boot->last_index <= RAFT_NUMBER_MAX && boot->commit <= boot->last_index);
-    /* The applied state must include all compacted entries (paper §7).  Otherwise there would be a
-     * gap between the state and the log. */
+    /* At boot, `commit` is the last applied entry.  Every compacted entry must have been applied,
+     * or there would be a gap between the state and the log (paper §7). */
     ASSERT(boot->commit >= boot->base_index);
     r->term = boot->term;
     r->vote = boot->vote;
@@ -283,13 +283,13 @@ uint32_t raft_progress(const struct raft *r, struct raft_progress *out)
 
 uint64_t raft_majority_bound(const struct raft *r, const uint64_t *values)
 {
-    /* We need the smallest value that a majority is at or below.  members_quorum_value finds the
-     * opposite: the largest value that a majority is at or above.  So invert the bits of its input
-     * and its result, which reverses the order. */
+    /* members_quorum_value ranks the values from highest to lowest, but this function needs the
+     * opposite order.  Inverting the bits reverses the order. */
     uint64_t inverted[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
         inverted[i] = ~values[i];
-    /* A server that has lost its state knows no members. */
+    /* members_quorum_value needs at least one member, and a server that has lost its state knows
+     * none. */
     return r->members.n > 0 ? ~members_quorum_value(r, inverted) : 0;
 }
 

@@ -28,8 +28,8 @@ enum {
     /* The per-server arrays have space for RAFT_MEMBERS_MAX members, plus the same number of
      * recently removed servers. */
     SLOTS_MAX = 2 * RAFT_MEMBERS_MAX,
-    /* A removed server still receives the log for this many times raft_commit_timeout after its
-     * removal is committed, so that it learns of the removal. */
+    /* For how long the leader keeps sending the log to a removed server, so that the server learns
+     * of its removal.  In units of raft_commit_timeout, counted from the commit of the removal. */
     DEPARTED_TIMEOUTS = 3,
 };
 
@@ -91,12 +91,10 @@ struct raft {
      * `term`. */
     struct raft_terms log;
 
-    /* The highest term to which one peer's messages can raise this server's term.  Without a limit,
-     * a faulty peer could send the largest possible term, and no election could follow.  The limit
-     * is valid until the time `term_limit_until`.  adopt_higher_term in role.c then sets a new
-     * one. */
+    /* The highest term that this server adopts on the word of a single peer.  Without a limit, a
+     * faulty peer could send the largest possible term, and no election could follow. */
     raft_term term_limit;
-    raft_msec term_limit_until;
+    raft_msec term_limit_until; /* From this time on, `term_limit` may be raised again. */
     /* The last member that sent a term above `term_limit`, and the term that it sent.  Both are 0
      * if no member has done so. */
     raft_id high_term_from;
@@ -146,7 +144,7 @@ struct raft {
      * entries. */
     bool fewer_copies, bypassed;
 
-    /* A witness stores no log.  In its place it keeps a mark: the highest index and term that a
+    /* A witness is a voter that stores no log, only `mark`: the highest index and term that a
      * leader has reported to it.  `saved_mark` is the last mark that was written to disk.  Neither
      * ever decreases. */
     struct raft_position mark, saved_mark;
@@ -157,14 +155,15 @@ struct raft {
     /* During an election, whether each server has granted this server its pre-vote or its vote, as
      * bits of enum grant. */
     uint8_t granted[SLOTS_MAX];
-    /* The id of each voter's data directory, from its vote.  The first leader of a new cluster
-     * records these ids in the first configuration. */
+    /* The winner of a new cluster's first election must record each voter's incarnation (the id of
+     * its data directory) in the configuration.  It collects them here, from the vote replies. */
     raft_incarnation granted_incarnation[SLOTS_MAX];
-    /* In a new cluster's first election, the id of the voter that has identified itself as a
-     * witness, or 0. */
+    /* The id of the witness (a voter without a log) that has granted its vote in a new cluster's
+     * first election, or 0.  The winner marks that voter as a witness in the first
+     * configuration. */
     raft_id granted_witness;
-    /* A copy of `first_version` from the current raft_event.  If that event makes this server the
-     * first leader of a new cluster, the cluster starts with at least this cluster version. */
+    /* If this server becomes the first leader of a new cluster, it raises the cluster version to at
+     * least this value.  A copy of raft_event.first_version from the current event. */
     uint16_t first_version;
 
     /* The leader's view of each server's log.  In the leader's own slot, `match` is the last entry
@@ -174,7 +173,7 @@ struct raft {
      * steps down if a majority stays silent for too long.  Silence is counted from this time at the
      * earliest, so that the members have time to answer. */
     raft_msec quorum_timer_start;
-    /* The index of the last no-op or configuration entry that this leader has appended. */
+    /* The index of the last no-op or configuration entry that this server appended as leader. */
     raft_index last_noop_or_config;
     /* The leader uses these fields to decide whether it needs a witness (a voter that stores no
      * log) to commit entries.  decide_witness_use in witness.c explains the decision. */
@@ -185,19 +184,18 @@ struct raft {
         raft_index mark_sent; /* The highest index that a witness was asked to acknowledge. */
         /* The highest index that a majority has stored, without counting witnesses. */
         raft_index stored;
-        /* The leader times, in rounds, how fast the voters with a log store entries.  In each
-         * round, `stored` has to reach the target `round_index`.  If a round times out, the leader
-         * starts to commit with the witness's help (`is_needed`).  decide_witness_use in witness.c
-         * has the full rules.
-         *
-         * `round_size` is how far `stored` was below the target when the round began. */
-        raft_index round_index, round_size;
+        /* The voters with a log catch up in rounds, as in thesis 4.2.1.  The current round ends
+         * when `stored` reaches this index. */
+        raft_index round_index;
+        /* How many entries the voters were behind when the round began.  The leader compares rounds
+         * to see whether the backlog shrinks. */
+        raft_index round_size;
         /* `round_since` is when the leader began to wait for `stored` to reach `round_index`.
          * `progress_at` is when `stored` last grew during that wait, and starts at
          * `round_since`. */
         raft_msec round_since, progress_at;
-        /* True if the voters with a log have not stalled during the current round.  A stall is a
-         * whole commit timeout in which the index `stored` does not advance. */
+        /* True if, ever since `round_since`, `stored` has grown at least once per commit
+         * timeout. */
         bool is_steady;
     } witness;
     raft_msec heartbeat_deadline;

@@ -14,9 +14,9 @@ struct raft_msg *raft_message(struct raft *r, enum raft_msg_type type, raft_id t
  * enum raft_trace.  The comment on that value describes the arguments `a`, `b`, `c` and `d`. */
 void raft_emit(struct raft *r, uint32_t what, uint64_t a, uint64_t b, uint64_t c, uint64_t d);
 
-/* Asks the caller of the Raft core, through struct raft_update, to store `n` of the current event's
- * entries in the log.  They begin at entries[skip], which gets the log index `first`.  Any existing
- * entries from `first` on are erased.  Call this at most once per event, and then call
+/* Asks the caller of raft_step to write `n` entries to the log, starting at the index `first`.  The
+ * entries are those that came with the current event, without the first `skip` of them.  Any
+ * existing entries from `first` on are erased.  Call this at most once per event, and then call
  * raft_log_append. */
 void raft_save_entries(struct raft *r, raft_index first, uint32_t skip, uint32_t n);
 

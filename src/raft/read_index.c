@@ -5,25 +5,9 @@
  * it was still the leader after the read arrived.  So the noted index covers every write that was
  * committed before the read arrived.
  *
- * The configuration may change during a read.  The majority is then counted in the configuration C
- * that is in use when the replies arrive (pitfall B34 in docs/internals/TESTING.md).
- *
- * Here is why that is safe.  The read could be stale only if another leader L had been elected in a
- * later term, before the read arrived.  Let D be the configuration under which L was elected.
- * There are three cases, and each is impossible:
- *
- *   1. C and D are equal, or one directly follows the other.  Their majorities then overlap, so
- *      some server both voted for L and echoed the round.  But a server that has voted for L
- *      no longer answers heartbeats of the older term.
- *
- *   2. D is two or more configurations after C.  A configuration is appended only after the
- *      previous one is committed, so C's successor was committed before the read arrived.  This
- *      leader does not have that entry, so it was committed in a later term.  The majority that
- *      stored it overlaps the majority that echoed the round.  But a server that has seen the
- *      later term no longer answers heartbeats of the older term.
- *
- *   3. C is two or more configurations after D.  Then D's successor was committed in this
- *      leader's term or earlier.  L lacks that entry, which contradicts Leader Completeness. */
+ * The configuration may change during a read.  The majority is then counted in the configuration
+ * that is in use when the replies arrive.  docs/internals/RAFT.md, "Reads", proves that this is
+ * safe. */
 #include "read_index.h"
 
 #include "heartbeat.h"

@@ -88,7 +88,6 @@ static bool body_is_well_formed(const struct raft_msg *msg, const struct raft_en
     return false;
 }
 
-/* Returns true for the types of message that only a leader sends. */
 static bool is_leader_message(const struct raft_msg *msg)
 {
     return msg->type == RAFT_APPEND || msg->type == RAFT_HEARTBEAT ||
@@ -116,21 +115,20 @@ static bool has_valid_sender(const struct raft *r, const struct raft_msg *msg)
     return true;
 }
 
-/* Returns true if `msg` is a reply from a non-member, which must be ignored.  That includes a
- * member whose reply names a different data directory (incarnation) than the configuration records,
- * because that member has lost its disk.
- *
- * There is one exception.  A leader still sends the log to recently removed servers, so it accepts
- * their replies if they carry the leader's current term. */
+/* Returns true if `msg` is a reply that must be ignored because its sender is not a member. */
 static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg)
 {
     if (!is_reply(msg))
         return false;
+    /* A server that has lost its disk keeps its id, but no longer counts as that member.  It is
+     * recognized by the new id of its data directory (its incarnation). */
     if (members_have_other_incarnation(r, msg->from, msg->incarnation))
         return true;
     uint32_t slot = raft_slot(r, msg->from);
     if (slot < r->members.n || slot == r->self)
         return false;
+    /* A leader still sends the log to recently removed servers, which keep a slot for that.  So it
+     * accepts their replies if they carry its current term. */
     return slot == r->n_slots || r->role != RAFT_LEADER || msg->term != r->term;
 }
 

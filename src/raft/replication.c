@@ -195,16 +195,14 @@ static void become_probe(struct raft *r, uint32_t slot)
 static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
 {
     struct progress *p = &r->progress[slot];
-    bool answers_probe = p->state == PROGRESS_PROBE && match + 1 >= p->next;
+    bool reaches_probe = p->state == PROGRESS_PROBE && match + 1 >= p->next;
     bool advanced = progress_matched(p, match);
-    /* A probe is an append that tests where the follower's log matches the leader's.  Once the
-     * follower accepts the probe, resume normal replication after `p->match`.
-     *
-     * A late reply to an older append can look like the answer to the probe.  Resuming on such a
-     * reply would send all entries after `p->match` again.  So require that the reply has raised
-     * `p->match` (`advanced`).  The exception is a probe without entries, whose reply may just
-     * repeat `p->match`. */
-    if (answers_probe && (advanced || (p->probe_empty && match == p->match)))
+    /* An append without entries adds nothing to the follower's log, so its reply may just repeat
+     * `p->match`. */
+    bool confirms_empty_probe = p->probe_empty && match == p->match;
+    bool is_late_reply = !advanced && !confirms_empty_probe;
+    /* A late reply to an older append says nothing about the current probe. */
+    if (reaches_probe && !is_late_reply)
         progress_become_replicate(p);
     /* If the follower's log now reaches the leader's last compacted entry, the follower needs no
      * snapshot, and appends can resume.  It has either installed a snapshot, or had the entries all
@@ -215,21 +213,26 @@ static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
         advance_commit(r);
 }
 
-/* Call when a follower has refused an append.  Returns true if the follower lacks the entry
- * `log.base`, the last one that the leader has compacted.  Appends can then no longer repair the
- * follower's log.  There are three ways to tell:
- *   - `agree`, the leader's estimate of the last index at which the logs match, is below
- *     `log.base`.
- *   - `conflict`, the follower's own estimate of that index, is below `log.base`.
- *   - `agree` is `log.base`, but the follower's entry there has an older term than the leader's.
- *     Its term is at most `conflict_term`, the follower's term at `conflict`.
- *
- * The first test alone would miss cases, because `agree` comes from terms_find, which returns
- * `log.base` even if the logs differ there. */
-static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg, raft_index agree)
+/* Returns true if the refusal `msg` shows that the follower's log does not match the leader's at
+ * `log.base`, the leader's last compacted entry.  Appends can then no longer repair the follower's
+ * log.  `last_possible_match` is the last index at which the logs may still match. */
+static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg,
+                               raft_index last_possible_match)
 {
-    return agree < r->log.base || msg->append_reply.conflict < r->log.base ||
-           (agree == r->log.base && msg->append_reply.conflict_term < r->log.base_term);
+    if (last_possible_match < r->log.base)
+        return true;
+    /* The follower reports that the logs differ after the index `conflict`.  If that index is
+     * compacted, `last_possible_match` may be too high, because the leader can search its log only
+     * down to `log.base`. */
+    if (msg->append_reply.conflict < r->log.base)
+        return true;
+    if (last_possible_match > r->log.base)
+        return false;
+    /* What remains is to compare the terms at `log.base`.  The follower has sent the term of its
+     * entry at `conflict`, which is at or after `log.base`.  Terms never decrease along a log, so
+     * that term is an upper bound for the follower's term at `log.base`. */
+    raft_term follower_term_max = msg->append_reply.conflict_term;
+    return follower_term_max < r->log.base_term;
 }
 
 /* Handles a refused append: the follower's log lacks the append's preceding entry (`prev`), or has
@@ -238,16 +241,15 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
 {
     struct progress *p = &r->progress[slot];
     raft_index prev = msg->append_reply.match;
-    /* One lost append makes the follower refuse all later appends, and resending for each refusal
-     * would be wasteful.  So ignore a refusal that is out of date:
-     *   - The follower has since acknowledged `prev`, or an index above `conflict`.
-     *   - The leader has already moved `next` back to `prev` or below.
-     *   - The leader is probing another index, or has already begun to resend (`has_gone_back`).
-     *   - The leader has switched to sending a snapshot. */
-    bool is_acknowledged_since = prev <= p->match || msg->append_reply.conflict < p->match;
-    bool has_gone_back = p->state == PROGRESS_PROBE ? prev != p->next - 1 : p->resent;
-    bool is_stale =
-        is_acknowledged_since || prev >= p->next || has_gone_back || p->state == PROGRESS_SNAPSHOT;
+    raft_index match_upper_bound = msg->append_reply.conflict;
+    /* The logs are known to match up to `p->match`.  A refusal that contradicts this is out of
+     * date. */
+    bool is_acknowledged_since = prev <= p->match || match_upper_bound < p->match;
+    bool is_already_resending = p->state == PROGRESS_PROBE ? prev != p->next - 1 : p->resent;
+    /* One lost append makes the follower refuse all later appends.  The leader moves `next` back
+     * for the first of those refusals, and ignores the rest. */
+    bool has_gone_back = prev >= p->next || is_already_resending;
+    bool is_stale = is_acknowledged_since || has_gone_back || p->state == PROGRESS_SNAPSHOT;
     if (is_stale) {
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
@@ -290,9 +292,8 @@ void on_append_reply(struct raft *r, const struct raft_msg *msg)
         /* This reply committed the leader's own removal, and the leader has stepped down. */
         return;
     }
-    /* This reply may have committed a joint configuration.  The leader has then appended the final
-     * one, and rebuilt its per-server arrays.  If that removed a witness, the arrays have shrunk,
-     * and the index `slot` may be out of range. */
+    /* This reply may have completed a configuration change that removes a witness.  Unlike other
+     * removed servers, a witness loses its slot at once, so `slot` may now be out of range. */
     if (slot < r->n_slots)
         replicate_to(r, slot);
     transfer_advance(r);

@@ -77,15 +77,12 @@ void become_follower(struct raft *r, raft_term term, raft_id leader)
 /* Implements "If RPC request or response contains term T > currentTerm: set currentTerm = T,
  * convert to follower" (paper, Figure 2, Rules for Servers, All Servers).
  *
- * Each election needs a new term.  If one bad message could set the highest possible term, no
- * election could ever follow.  So a single peer can raise the term by at most RAFT_TERM_JUMP_MAX
- * per election timeout.  A term beyond that limit is accepted only if two different members have
- * sent at least that term.
- *
- * If the message's term is too high, the function raises this server's term as far as allowed, and
- * returns false.  The message is then ignored as if it were lost. */
+ * The term rises only up to a limit.  Otherwise one bad message could set the highest possible
+ * term, and no election could ever follow.  If the message's term is beyond the limit, the function
+ * raises the term to the limit and returns false.  The caller then ignores the message. */
 bool adopt_higher_term(struct raft *r, const struct raft_msg *msg, raft_id leader)
 {
+    /* A single peer can raise the term by at most RAFT_TERM_JUMP_MAX per election timeout. */
     if (r->now >= r->term_limit_until) {
         r->term_limit_until = r->now + r->config.election_min_ms;
         r->term_limit = r->term + RAFT_TERM_JUMP_MAX;
@@ -93,6 +90,7 @@ bool adopt_higher_term(struct raft *r, const struct raft_msg *msg, raft_id leade
     raft_term allowed = r->term_limit;
     bool is_from_member = raft_slot(r, msg->from) < r->members.n;
     if (msg->term > allowed && is_from_member) {
+        /* If two different members are beyond the limit, trust the lower of their two terms. */
         raft_term reached_by_both = msg->term < r->high_term ? msg->term : r->high_term;
         if (r->high_term_from != msg->from && reached_by_both > allowed)
             allowed = reached_by_both;

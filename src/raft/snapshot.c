@@ -75,11 +75,9 @@ void snapshot_if_needed_all(struct raft *r)
 void snapshot_offer(struct raft *r, uint32_t slot)
 {
     r->progress[slot].probe_sent = true;
-    /* The offered snapshot must include `log.base`, the last compacted entry, and a snapshot can
-     * include only committed entries.  `log.base` is almost always committed.  But the Raft core
-     * remembers at most RAFT_RUNS_MAX different terms.  When one more arrives, it treats the oldest
-     * term's entries as compacted.  After that many terms without a commit, `log.base` passes the
-     * commit index.  Offer nothing until the commit index has caught up. */
+    /* After thousands of terms without a commit, the in-memory table of terms overflows, which
+     * moves `log.base` past the commit index (docs/internals/RAFT.md, "The term index").  No
+     * snapshot reaches an uncommitted entry, so there is none to offer yet. */
     if (r->log.base > r->commit)
         return;
     struct raft_msg *msg = raft_message(r, RAFT_SNAPSHOT, r->slot_id[slot]);
@@ -112,25 +110,27 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
 
 /* ---- Installing a snapshot */
 
-/* Returns true if a snapshot that ends at `last` may replace this server's state.  A server that
- * still has its state refuses the snapshot in these cases:
- *
- *   - The server is the leader, and so already has every committed entry.
- *   - The snapshot ends at or before the commit index.  Installing it would undo committed
- *     entries (pitfall B51 in docs/internals/TESTING.md).
- *   - The snapshot's term is above the server's, so no known leader can have offered it.
- *   - The snapshot ends before `log.base`, so the server no longer knows the term of its entry
- *     at `last`.  It needs that term to decide whether to keep the rest of its log. */
+/* Returns true if a snapshot that ends at the entry `last` may replace this server's state. */
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
-    /* A server that has lost its state needs only a snapshot from which its log can continue.  So
-     * the snapshot must end at the entry `log.base` or later.  `last_term` is not compared with
-     * `r->term` here.  Such a server ignores all messages, so `r->term` may be out of date. */
+    /* A server that has lost its state accepts any snapshot from which its log can continue.  The
+     * snapshot must therefore reach `log.base`, the last compacted entry. */
     if (r->stateless)
         return last <= RAFT_NUMBER_MAX && last_term > 0 && last_term <= RAFT_NUMBER_MAX &&
                (last > r->log.base || (last == r->log.base && last_term == r->log.base_term));
-    return r->role != RAFT_LEADER && last > r->commit && last <= RAFT_NUMBER_MAX && last_term > 0 &&
-           last_term <= r->term && last >= r->log.base;
+    if (r->role == RAFT_LEADER)
+        return false; /* A leader already has every committed entry. */
+    /* This server adopted the leader's term when the leader offered a snapshot.  So a snapshot from
+     * a higher term is not the one that was offered. */
+    if (last_term == 0 || last_term > r->term)
+        return false;
+    /* Installing compares `last_term` with the term of this server's own entry at `last`.  That is
+     * impossible before `log.base`, where the terms are no longer known. */
+    if (last < r->log.base)
+        return false;
+    /* A snapshot that is behind the commit index would undo committed entries (pitfall B51 in
+     * docs/internals/TESTING.md). */
+    return last > r->commit && last <= RAFT_NUMBER_MAX;
 }
 
 /* Updates the log after a snapshot that ends at the entry `last` has been installed.  This follows
@@ -139,13 +139,7 @@ static bool is_installable(const struct raft *r, raft_index last, raft_term last
  * committed entries or ends before `last`, and the whole log is discarded.
  *
  * Installing a snapshot never lowers the term, and never clears the vote within a term (pitfalls B3
- * and B4 in docs/internals/TESTING.md).
- *
- * A candidate may continue its election, although its vote requests describe its old log, from
- * before the snapshot.  Suppose that it wins term T, and that the snapshot has added entries.  A
- * winner's log has every entry committed in earlier terms, so the added entries were committed in a
- * term after T.  A majority is therefore already past term T, and will reject whatever the winner
- * appends. */
+ * and B4 in docs/internals/TESTING.md). */
 enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_term,
                               const struct raft_members *members)
 {
@@ -168,7 +162,8 @@ enum raft_status on_installed(struct raft *r, raft_index last, raft_term last_te
     r->update->save.base_term = last_term;
     r->update->save.keep = keep;
     members_install(r, last, members, keep);
-    /* Stop campaigning if this server is no longer a voter in the snapshot's configuration. */
+    /* The snapshot's configuration may have taken away this server's right to campaign
+     * (docs/internals/RAFT.md, "Compaction and snapshots"). */
     if (r->role != RAFT_FOLLOWER && !may_campaign(r))
         become_follower(r, r->term, 0);
     if (r->leader != 0) {

@@ -113,46 +113,61 @@ static raft_index quorum_match_assuming(const struct raft *r, raft_index witness
     return members_quorum_value(r, match);
 }
 
-/* Decides whether commits need the witness, the voter without a log (rule 4 in
- * docs/internals/WITNESS.md).  `stored` is the highest index that a majority has, not counting the
- * witness.  `committable` is the highest index that could commit with the witness's help.  The
- * entries between the two are the backlog of the other voters.
- *
- * The leader starts to use the witness if the other reachable voters are not a majority, or if they
- * have a backlog and `stored` does not advance for `timeout`.
- *
- * The other voters then catch up in rounds, like a new server in thesis 4.2.1.  A round ends when
- * they have stored the backlog that they had at its start.  If the round took less than `timeout`,
- * they have caught up, and the leader stops using the witness.
- *
- * The leader also stops using the witness after a round in which the voters made steady progress
- * but their backlog did not shrink.  The witness is then letting writes commit faster than the
- * voters can store them, so the voters would never catch up.  Dropping the witness slows the writes
- * to the voters' pace. */
-static void decide_witness_use(struct raft *r, raft_index stored, raft_index committable)
+static bool has_majority_without_witness(const struct raft *r)
 {
-    struct witness_use *use = &r->witness;
     uint64_t present[RAFT_MEMBERS_MAX];
     for (uint32_t i = 0; i < r->members.n; i++)
         present[i] = !slot_is_witness(r, i) && can_store_entries(r, i);
+    return members_quorum_value(r, present) != 0;
+}
+
+/* Starts a timed round, in which the voters other than the witness must get from the log index
+ * `stored` to the index `target`.  The leader times a new server's catch-up in the same way (thesis
+ * 4.2.1). */
+static void start_catch_up_round(struct raft *r, raft_index stored, raft_index target)
+{
+    struct witness_use *use = &r->witness;
+    use->is_steady = true;
+    use->round_size = target - stored;
+    use->round_index = target;
+    use->round_since = r->now;
+    use->progress_at = r->now;
+}
+
+/* Decides whether commits need the witness (a voter without a log), and sets
+ * `r->witness.is_needed`.  The need begins when the other voters are down or stalled.  It ends when
+ * they have caught up (docs/internals/WITNESS.md, rule 4).
+ *
+ * `stored` is the highest index that a majority has on disk.  `committable` is the highest index
+ * that would have a majority if the witness acknowledged it too. */
+static void decide_witness_use(struct raft *r, raft_index stored, raft_index committable)
+{
+    struct witness_use *use = &r->witness;
     raft_msec timeout = raft_commit_timeout(r) + r->latency.pause_ms;
     bool is_late = r->now >= use->round_since + timeout;
+    bool is_round_finished = stored >= use->round_index;
+    bool has_progressed = stored > use->stored;
     use->is_steady = use->is_steady && r->now < use->progress_at + timeout;
-    if (stored > use->stored)
+    if (has_progressed)
         use->progress_at = r->now;
-    bool progresses = stored > use->stored && !use->is_needed && has_committed_in_term(r);
-    if (stored >= use->round_index || progresses) {
-        bool is_outpaced = use->is_steady && committable - stored >= use->round_size;
-        use->is_needed = use->is_needed && is_late && !is_outpaced;
-        use->is_steady = true;
-        use->round_size = committable - stored;
-        use->round_index = committable;
-        use->round_since = r->now;
-        use->progress_at = r->now;
-    } else if (is_late) {
-        use->is_needed = true;
+
+    if (!use->is_needed) {
+        if (is_round_finished || (has_progressed && has_committed_in_term(r)))
+            start_catch_up_round(r, stored, committable);
+        else if (is_late)
+            use->is_needed = true;
+    } else if (is_round_finished) {
+        raft_index lag = committable - stored;
+        /* The other voters may work steadily, yet never catch up, because new writes arrive too
+         * fast.  Committing without the witness then slows the writes down to their pace. */
+        bool is_outpaced = use->is_steady && lag >= use->round_size;
+        bool is_fast_enough = !is_late; /* The round took less than `timeout`. */
+        if (is_fast_enough || is_outpaced)
+            use->is_needed = false;
+        start_catch_up_round(r, stored, committable);
     }
-    use->is_needed = use->is_needed || members_quorum_value(r, present) == 0;
+    if (!has_majority_without_witness(r))
+        use->is_needed = true;
     use->stored = stored;
 }
 
@@ -162,18 +177,27 @@ void witness_send_mark(struct raft *r, uint32_t slot)
     msg->mark.index = r->progress[slot].mark_sent;
 }
 
-/* Sends each witness (a voter without a log) a "mark": the log index up to which the witness should
- * acknowledge entries.  The witness then refuses to vote for a candidate whose log ends before the
- * mark.  There are two cases.
- *
- * If commits depend on the witness, the mark is the newest entry that the witness's
- * acknowledgement would commit.  The mark must not go further.  Later entries are not yet durable
- * on enough voters, so a crash could erase them from every log.  No candidate would then reach the
- * mark, and the witness would refuse them all (rule 3 in docs/internals/WITNESS.md).
- *
- * Otherwise the mark only tests that the witness's disk works.  The mark is then the leader's last
- * no-op or configuration entry, once that entry is committed.  Every future leader has that entry
- * anyway, so the mark blocks no election. */
+/* Returns the "mark", the log index that the witness is to save and acknowledge, or 0 for none.
+ * The witness will then vote only for candidates whose log reaches that index.  `committable` is
+ * the highest index that the witness's acknowledgement would commit. */
+static raft_index choose_mark(const struct raft *r, raft_index committable)
+{
+    /* Go no further than `committable`.  Later entries may be on no disk yet.  If a crash erased
+     * the marked entry everywhere, the witness would refuse every candidate
+     * (docs/internals/WITNESS.md, rule 3). */
+    if (r->witness.is_needed)
+        return committable;
+    /* Commits do not need the witness now, but an occasional write shows that its disk still works.
+     * So have it save the index of each no-op or configuration entry.  Wait until that entry is
+     * committed: every future leader then has it, so the mark shuts out no valid candidate. */
+    if (r->last_noop_or_config <= r->commit)
+        return r->last_noop_or_config;
+    return 0;
+}
+
+/* Sends each witness (a voter without a log) its next "mark": a log index that the witness saves to
+ * disk and then acknowledges.  From then on, the witness refuses to vote for a candidate whose log
+ * ends before the mark. */
 void witness_advance(struct raft *r)
 {
     struct witness_use *use = &r->witness;
@@ -185,14 +209,9 @@ void witness_advance(struct raft *r)
     }
     raft_index committable = quorum_match_assuming(r, r->log.last);
     decide_witness_use(r, quorum_match_assuming(r, 0), committable);
-    raft_index mark = 0;
-    if (use->is_needed)
-        mark = committable;
-    else if (r->last_noop_or_config <= r->commit)
-        mark = r->last_noop_or_config;
-    /* Ask the witnesses to acknowledge the entry at index `mark`, but only if that entry is from
-     * the current term.  A witness has no log, and assumes that the entry has the term of the
-     * message.  For an older entry, the witness would record too high a term. */
+    raft_index mark = choose_mark(r, committable);
+    /* The message carries only the index `mark`, and the witness assumes that the entry there is of
+     * the leader's current term.  So send the message only if that is true. */
     bool is_own_term = terms_at(&r->log, mark) == r->term;
     for (uint32_t i = 0; is_own_term && i < r->members.n; i++) {
         if (!slot_is_witness(r, i) || mark <= r->progress[i].mark_sent)

@@ -19,22 +19,19 @@ void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg);
  * votes only for candidates whose log reaches the mark. */
 void witness_save_if_due(struct raft *r);
 
-/* Call on a witness before it answers a vote request.  A witness refuses a candidate whose log ends
- * before the witness's mark, the newest log index and term that it knows of.
- *
- * A restart must not turn that refusal into a vote, because the candidate may lack committed
- * entries.  But the mark on disk may be older than the mark in memory.  So if the mark on disk
- * would let the refused candidate pass, this function saves the newer mark. */
+/* Call on a witness before it answers a vote request.  The witness refuses a candidate whose log
+ * ends before the position `r->mark`.  The copy of that position on disk may be older.  If the
+ * older copy would let the candidate pass, this function saves `r->mark`, so that a restart cannot
+ * turn the refusal into a vote. */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg);
 
-/* Call on a leader after each event.  Decides whether the leader needs the acknowledgement of a
- * witness (a voter that stores no log) to commit entries.  Then tells each witness which index to
- * acknowledge. */
+/* Call on a leader after each event.  Decides whether a witness (a voter that stores no log) must
+ * acknowledge new entries for them to reach a majority.  Then sends each witness the next log index
+ * to acknowledge, if there is a new one. */
 void witness_advance(struct raft *r);
 
-/* Sends the witness in `slot` the log index `progress[slot].mark_sent`.  A witness is a voter that
- * stores no entries.  It saves only that index and its term, and then replies as if it had stored
- * all entries up to there.  Call this again if the message was lost. */
+/* Sends the log index `progress[slot].mark_sent` to the witness in `slot`, in a RAFT_MARK message.
+ * The witness saves that index, and replies as if it had stored all entries up to there. */
 void witness_send_mark(struct raft *r, uint32_t slot);
 
 /* Returns true if the leader is committing entries without the voter in `slot`.  The leader then

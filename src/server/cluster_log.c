@@ -64,9 +64,8 @@ struct cluster_log {
     uint64_t witness_logged_ms;
     /* When we last logged that other nodes have formed the cluster without this node, or 0. */
     uint64_t late_logged_ms;
-    /* If some initial members of a new cluster never appear, this node logs the advice to start the
-     * cluster from a single node.  This field holds the address of the node that the advice last
-     * named, or "" if no advice was logged. */
+    /* The address of the node that log_first_start last advised the operator to restart as a
+     * cluster of one, or "" if there was no such advice. */
     char advised_addr[ADDRESS_MAX + 1];
 };
 
@@ -101,11 +100,10 @@ static void on_unsent(void *arg, raft_id peer, struct slice frame)
         log->node_events.on_unsent(log->node_events.arg, peer, frame);
 }
 
-/* Call when `peer` has refused this node with the message `why`.  This node may still be waiting to
- * found the cluster, although the other members have already founded it without this node.  If
- * `why` shows that, this function logs the command with which the operator can make this node
- * join. */
-static void log_late_start(struct cluster_log *log, raft_id peer, const char *why)
+/* Tells the operator how to join this node to a cluster that was formed without it.  Does nothing
+ * unless this node is still bootstrapping, and `peer` already has a cluster.  `why` is the message
+ * with which `peer` has refused this node. */
+static void advise_on_late_start(struct cluster_log *log, raft_id peer, const char *why)
 {
     struct node_status status;
     const char *raft_addr = node_address(log->process->node, peer);
@@ -130,7 +128,7 @@ static void on_refused(void *arg, raft_id peer, const char *why)
     log->process->refused_by = peer;
     if (!node_exists(log))
         return;
-    log_late_start(log, peer, why);
+    advise_on_late_start(log, peer, why);
     log->node_events.on_refused(log->node_events.arg, peer, why);
 }
 
@@ -272,25 +270,26 @@ static void log_waiting(struct cluster_log *log, const struct node_status *statu
     log->waiting_logged_ms = now;
 }
 
-/* If a new cluster cannot start because some initial members are missing, logs advice on how to
- * start it without them: the running node with the lowest address should start alone, and the
- * others should join it.  The advice is logged again if a node with a lower address appears.
- *
- * No advice is logged once a peer has refused this node's messages.  That peer belongs to another
- * cluster, and the message in its refusal already tells the operator what to do. */
+/* Logs advice for a new cluster that cannot start because some initial members are missing.  The
+ * advice is to restart the running node with the lowest address as a cluster of one, and to make
+ * the other nodes join that cluster. */
 static void log_first_start(struct cluster_log *log, const struct node_status *status, uint64_t now)
 {
     struct voter_count count;
-    if (now - log->waiting_since_ms < silence_limit_ms(log) || log->process->refused_by != 0 ||
+    /* If a peer of another cluster has refused this node, the operator has already been advised
+     * about that.  Give no second piece of advice. */
+    bool was_refused = log->process->refused_by != 0;
+    if (now - log->waiting_since_ms < silence_limit_ms(log) || was_refused ||
         log->process->options.storage != STORAGE_LMDB)
         return;
     count_voters(log, status, &count);
-    /* The advice is to stop all running nodes, and to start a new cluster on the one with the
-     * lowest address.  Suppose that A and B are running, so the advice names A.  When the operator
-     * stops A, the lowest running address becomes B, but new advice for B would contradict the
-     * first.  So log new advice only for a lower address than before. */
-    if (count.seen == count.needed || count.lowest_addr[0] == '\0' ||
-        (log->advised_addr[0] != '\0' && strcmp(count.lowest_addr, log->advised_addr) >= 0))
+    if (count.seen == count.needed || count.lowest_addr[0] == '\0')
+        return;
+    /* The operator is told to restart one node as a cluster of one: the running node with the
+     * lowest address.  While that node is down for its restart, another running node has the lowest
+     * address.  Do not advise restarting that node too. */
+    bool has_advised = log->advised_addr[0] != '\0';
+    if (has_advised && strcmp(count.lowest_addr, log->advised_addr) >= 0)
         return;
     memcpy(log->advised_addr, count.lowest_addr, sizeof count.lowest_addr);
     server_advise_on_first_start(log->process, count.lowest_addr, status->applied > 0);

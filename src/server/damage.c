@@ -31,10 +31,6 @@
  * long after such a false alarm, detecting damage makes the process exit instead of restarting. */
 enum { FALSE_ALARM_MS = 10 * 1000 };
 
-/* Special values of `watch.restart_from_ms`. */
-#define RESTART_ALWAYS 0
-#define RESTART_NEVER UINT64_MAX
-
 static const char OWN_PROGRAM[] = "/proc/self/exe";
 static const int crash_signals[] = { SIGSEGV, SIGABRT, SIGFPE };
 
@@ -47,6 +43,8 @@ static struct {
      * loop of restarts, it exits instead if it finds the damage before this time
      * (clock_monotonic_ms). */
     _Atomic uint64_t restart_from_ms;
+#define RESTART_ALWAYS 0
+#define RESTART_NEVER UINT64_MAX
     struct sigaction before[NSIG];
 } watch;
 

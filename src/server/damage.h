@@ -1,5 +1,5 @@
-/* damage.h - when the process finds its data files damaged, makes it restart and check those files.
- * damage.c explains why the process does not handle the error without a restart. */
+/* damage.h - handles damaged data files by restarting the process, which then checks the files in
+ * full.  damage.c explains why a restart is needed. */
 #ifndef SERVER_DAMAGE_H
 #define SERVER_DAMAGE_H
 

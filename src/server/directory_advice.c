@@ -147,12 +147,12 @@ struct stored_members {
     bool is_known;
     /* This node's own raft address, or "" if the log is unreadable. */
     char own_addr[ADDRESS_MAX + 1];
-    /* The log's metadata lists the other members in rows named "peer.N", and element N is the text
-     * of that row.  An empty row ends the list.  Rows with a higher N are left over from an older,
-     * longer list.  A scan finds "peer.10" before "peer.2", so the end of the list is known only
-     * after the scan. */
+    /* peer_rows[N] holds the log's metadata row "peer.N", which describes one other member.  The
+     * rows are collected here because a scan returns them out of order: "peer.10" before
+     * "peer.2". */
     struct peer_row {
         char text[META_TEXT_MAX];
+        /* True if the row is empty.  Any later rows are left over from an older, longer list. */
         bool ends_list;
     } peer_rows[MEMBERS_MAX];
 };
@@ -216,30 +216,28 @@ static bool on_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-/* Writes the other members' addresses to `out`, separated by commas.  If the directory has no
- * readable record of the membership, writes the placeholder "ADDRESS".
+/* Writes the other members' addresses to `out`, as a comma-separated value for --join.  Writes the
+ * placeholder "ADDRESS" if the directory has no readable list of members.
  *
- * The addresses come from the list of members in the log.  The state has a list too, which is added
- * if the log's list is empty or if `from_both` is set.
- *
- * The state's list includes this node, whose address is normally filtered out.  But that address is
- * read from the log, so it may remain in `out` if the log is unreadable.  That is harmless, because
- * a node ignores its own address in --join. */
+ * The log and the state each store such a list.  The state's list is read only if the log's list is
+ * empty, or if `from_both` is set. */
 static void list_stored(const char *path, bool from_both, char out[PEER_LIST_MAX])
 {
     struct stored_members members = { 0 };
     directory_scan_rows(path, READONLY_LOG, on_row, &members);
     for (uint32_t i = 0; i < MEMBERS_MAX && !members.peer_rows[i].ends_list; i++)
         add_address(&members, slice_text(members.peer_rows[i].text));
-    bool includes_own = members.list.n == 0 || from_both;
-    if (includes_own)
+    bool reads_state = members.list.n == 0 || from_both;
+    if (reads_state)
         directory_scan_rows(path, READONLY_STATE, on_row, &members);
     strcpy(out, members.is_known || members.list.n > 0 ? "" : "ADDRESS");
-    /* The state's list always includes this node, so a list with one address means that there are
-     * no other members.  Handle that case here if this node's address (`members.own_addr`) is
-     * unknown.  The loop below would otherwise report this node as another member. */
-    if (includes_own && members.own_addr[0] == '\0' && members.list.n == 1)
+    bool knows_own_addr = members.own_addr[0] != '\0';
+    /* The state lists every member, including this node.  So a single address must be our own. */
+    bool is_only_member = reads_state && members.list.n == 1;
+    if (is_only_member && !knows_own_addr)
         return;
+    /* If our own address is unknown, it may end up in `out`.  That is harmless, because a node
+     * ignores its own address in --join. */
     for (uint32_t i = 0; i < members.list.n; i++)
         if (strcmp(members.list.at[i], members.own_addr) != 0)
             text_append(out, PEER_LIST_MAX, ",", members.list.at[i]);

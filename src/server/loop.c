@@ -64,11 +64,7 @@ struct event *loop_event_new(struct loop *loop, int fd, short what, enum loop_pr
 }
 
 /* Converts a time from the node's clock to libevent's clock.  The node's clock keeps counting while
- * the machine is suspended, and libevent's does not.
- *
- * `arm` compares each new deadline with `loop->armed_ms`, the time at which the timer will fire.
- * Both must be on libevent's clock.  Otherwise, after a suspension, `arm` would think that the
- * timer is about to fire and leave it alone, and the node would miss its deadline. */
+ * the machine is suspended, and libevent's does not. */
 static uint64_t to_libevent_clock(uint64_t ms)
 {
     uint64_t libevent_now_us = clock_monotonic_us();
@@ -77,23 +73,26 @@ static uint64_t to_libevent_clock(uint64_t ms)
     return (converted_us + 500) / 1000;
 }
 
-/* Makes sure that the timer fires no later than the node's next deadline.  The timer is only ever
- * moved to an earlier time.  If the deadline is postponed, the timer fires too early, and is then
- * armed again.  That is cheaper than rearming it at each change, because most deadlines are
- * postponed many times.
- *
- * While `run_requested` is set, the deadline is ignored, and the timer is set for one millisecond
- * from now.  This matters when the node splits a long task over many calls of node_run, and its
- * deadline has already passed.  Timers have priority over client sockets.  A timer that fired at
- * once after each call would therefore starve all clients until the task ended. */
-static void arm(struct loop *loop)
+/* Returns the time by which the timer must call node_run, on the node's clock. */
+static uint64_t next_run_deadline(const struct loop *loop, uint64_t now)
+{
+    /* The event `iteration_end` will run the node, so the timer is only a fallback.  Delay the
+     * timer a little.  Timers have priority over client sockets, so without a delay a node that
+     * keeps asking to run would starve the clients. */
+    if (loop->run_requested)
+        return now + ITERATION_END_WITHIN_MS;
+    uint64_t deadline = node_deadline(loop->node);
+    return deadline < now ? now : deadline;
+}
+
+/* Arms the timer for the next call of node_run, unless it is already armed to fire by then. */
+static void arm_timer(struct loop *loop)
 {
     uint64_t now = clock_boot_ms();
-    uint64_t deadline =
-        loop->run_requested ? now + ITERATION_END_WITHIN_MS : node_deadline(loop->node);
-    if (deadline < now)
-        deadline = now;
+    uint64_t deadline = next_run_deadline(loop, now);
     uint64_t due = to_libevent_clock(deadline);
+    /* Leave a timer alone that will fire too early: on_timer then arms it again.  That is cheaper
+     * than moving the timer each time that the node postpones its deadline. */
     if (due >= loop->armed_ms)
         return;
     loop->timer_is_fallback = loop->run_requested;
@@ -110,12 +109,11 @@ static void run(struct loop *loop)
     /* libevent schedules timers from a cached time.  After a long node_run that time is old, and
      * the timer would fire early. */
     event_base_update_cache_time(loop->base);
-    /* If the timer was set to one millisecond only to guarantee this call of node_run, it is no
-     * longer needed.  It should move to the node's next deadline, but `arm` never moves an armed
-     * timer to a later time.  So record it as not armed first. */
+    /* A fallback timer ensures that a requested node_run happens, and it just has.  Treat the timer
+     * as unarmed, so that arm_timer can postpone it. */
     if (loop->timer_is_fallback)
         loop->armed_ms = TIMER_NOT_ARMED;
-    arm(loop);
+    arm_timer(loop);
 }
 
 static void on_iteration_end(int fd, short what, void *arg)
@@ -139,7 +137,7 @@ static void on_timer(int fd, short what, void *arg)
     if (loop->run_requested || clock_boot_ms() >= node_deadline(loop->node))
         run(loop);
     else
-        arm(loop);
+        arm_timer(loop);
 }
 
 static void on_storage(int fd, short what, void *arg)
@@ -152,7 +150,7 @@ static void on_storage(int fd, short what, void *arg)
     if (loop->node == NULL)
         return;
     node_on_storage(loop->node);
-    arm(loop);
+    arm_timer(loop);
 }
 
 static void wake(void *arg)
@@ -169,7 +167,7 @@ static void wake(void *arg)
         loop_event_add_ms(loop->iteration_end, 0);
     else
         event_active(loop->iteration_end, EV_TIMEOUT, 0);
-    arm(loop);
+    arm_timer(loop);
 }
 
 static uint64_t now_ms(void *arg)

@@ -24,11 +24,11 @@ struct loop {
     struct event_base *base;
     /* The node that this loop drives.  It is NULL before loop_start and after loop_stop. */
     struct node *node;
-    /* Calls node_run at the node's next deadline.  The timer is also a fallback for
-     * `iteration_end`, which libevent does not run as long as peer sockets are busy.  So when the
-     * node asks to run (`run_requested`), the timer is set to fire within a millisecond. */
+    /* Calls node_run at the node's next deadline. */
     struct event *timer;
-    /* Calls node_run after the sockets that are ready in this loop iteration have been served. */
+    /* Calls node_run after the sockets that are ready in this loop iteration have been served.
+     * Busy peer sockets could delay this event indefinitely, so `timer` is also armed as a
+     * fallback. */
     struct event *iteration_end;
     struct event *storage; /* Fires when `storage_fd` becomes readable. */
     int storage_fd; /* An eventfd, to which a storage thread writes when it has finished a job. */

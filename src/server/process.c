@@ -112,8 +112,7 @@ static int postpone_start(const char *sentence)
     return EXIT_STATUS_TEMPFAIL;
 }
 
-/* Reports a failure to open the data directory or the stores.  The returned exit status says
- * whether the data is damaged, or a retry may succeed, or neither. */
+/* Reports a failure to open the data directory or the stores, and returns the exit status. */
 static int refuse_start_for(enum err err, const char *sentence)
 {
     if (err != ERR_CORRUPT && storage_failure_is_temporary())
@@ -270,10 +269,8 @@ static int open_lmdb(struct process *process, struct storage_options *options)
     process->check = server_watch_damage(process);
     if (storage_check_maps(options, message) != OK)
         return refuse_start(message);
-    /* CHECK_REQUESTED means that the previous run found damage or crashed, so the files get a full
-     * check, which can take a long time.  If the process has re-executed itself, systemd sees the
-     * same running service, and keeps its watchdog active.  A temporary thread therefore pings the
-     * watchdog and answers health probes during the check. */
+    /* A full check of the files can take a long time.  Meanwhile, a temporary thread stands in for
+     * the node: it answers health probes, and pings systemd's watchdog. */
     struct stand_in *stand_in = NULL;
     if (process->check == CHECK_REQUESTED)
         stand_in = stand_in_start(&process->options, process->client_tls,
@@ -305,8 +302,8 @@ static int open_stores(struct process *process)
 static int refuse_move(const struct process *process)
 {
     const struct options *options = &process->options;
-    /* The error message suggests a --join list.  Put every address from --peers in it, because some
-     * of the other members may have moved as well. */
+    /* Suggest all addresses from --peers for --join.  Other members may have moved too, and the
+     * node needs an address that still works. */
     char others[MEMBERS_MAX * (ADDRESS_MAX + 1)] = "";
     for (uint32_t i = 0; i < options->peers.n; i++)
         text_append(others, sizeof others, ",", options->peers.at[i]);
@@ -317,16 +314,14 @@ static int refuse_move(const struct process *process)
         options->peers.n > 0 ? others : options->raft_addr);
 }
 
-/* Refuses to start a node that was removed from its cluster, and prints the command for joining
- * again.  That command needs the list of members, so call this after open_node.
- *
- * With --rejoin, this start is refused too, but nothing is printed.  server_after_removal then
- * restarts the node as a new member.  Likewise, a donor restarts to stand by. */
+/* Refuses to start a node that was removed from its cluster.  Call this after open_node, because
+ * the advice for joining again needs the list of members. */
 static int check_removed(struct process *process)
 {
     char text[META_TEXT_MAX];
     if (process->log->ops->meta_get(process->log, "removed", text) != OK)
         return EXIT_STATUS_OK;
+    /* With --rejoin or --donor, the process restarts by itself, so the operator needs no advice. */
     if (process->options.rejoin || process->options.donor) {
         process->after_stop = process->options.donor ? AFTER_STOP_STAND_BY : AFTER_STOP_REJOIN;
         return EXIT_STATUS_REFUSED;
@@ -468,15 +463,15 @@ static void on_removed(void *arg, const char *why)
         return;
     }
     if (process->options.rejoin && process->stop_deadline_ms == 0) {
-        bool is_new = process->directory->created;
+        bool joined_in_this_run = process->directory->created;
         bool never_heard_leader = status.leader_silence_ms == UINT64_MAX;
         bool is_starting = status.witness ? never_heard_leader : status.catching_up;
-        /* With --rejoin, a node that was removed while it was down joins again.  A node that was
-         * removed while it was running stays out.  The node cannot know when it was removed, so it
-         * guesses: if it learns of the removal while it is still starting, it was down.  That does
-         * not apply to a node that has joined in this run (`is_new`). */
-        bool was_down = is_starting && !is_new;
-        process->after_stop = was_down ? AFTER_STOP_REJOIN : AFTER_STOP_WAIT;
+        /* The node cannot know when it was removed, so this is a guess. */
+        bool removed_while_down = is_starting && !joined_in_this_run;
+        /* Rejoin only if the node was removed while it was down: whoever has started it again wants
+         * it back.  A node that was removed while running stays out, or it would undo a deliberate
+         * removal. */
+        process->after_stop = removed_while_down ? AFTER_STOP_REJOIN : AFTER_STOP_WAIT;
         log_warn("this node was removed from the cluster", "why=\"%s\"", why);
         begin_stop(process, REMOVED_STOP_MS);
         return;
@@ -646,9 +641,8 @@ static int ask_for_cluster(struct process *process)
     return EXIT_STATUS_OK;
 }
 
-/* A node without a data directory may have to get its identity from other nodes.  In that case this
- * function blocks until they have answered.  Meanwhile, a temporary thread answers health probes in
- * place of the node. */
+/* Blocks until a new node has learned from other nodes which cluster it belongs to.  Returns at
+ * once if the node need not ask.  During the wait, a temporary thread answers health probes. */
 static int find_cluster(struct process *process)
 {
     if (!process->must_ask_cluster_id && !process->must_discover && !process->must_join)
@@ -705,7 +699,6 @@ static int open_all(struct process *process)
     enum err err = server_check_addresses(process, why);
     if (err != OK)
         return err == ERR_IO ? refuse_start(why) : postpone_start(why);
-    /* Each step of the start returns an exit status.  The first failure skips the other steps. */
     static int (*const steps[])(struct process *) = {
         find_cluster, check_former_data, open_stores,       update_raft_address, open_transport,
         open_node,    check_removed,     check_protections, open_admission,      open_api,
@@ -857,8 +850,9 @@ static void close_all(struct process *process)
     loop_fini(&process->loop);
 }
 
-/* Call after close_all.  Returns the exit status, unless the process restarts. */
-static int finish(const struct process *process, int status)
+/* Carries out process->after_stop, and returns the exit status.  Does not return if the action
+ * restarts the process.  Call this after close_all. */
+static int run_after_stop_action(const struct process *process, int status)
 {
     switch (process->after_stop) {
     case AFTER_STOP_WAIT:
@@ -913,7 +907,7 @@ int server_command(int argc, char **argv)
         if (status == EXIT_STATUS_OK && !process->stopped_early)
             run(process);
         close_all(process);
-        status = finish(process, status);
+        status = run_after_stop_action(process, status);
         tls_free(process->client_tls);
         tls_free(process->peer_tls);
         if (status == EXIT_STATUS_CORRUPT)

@@ -26,7 +26,6 @@
 
 /* What the process does after its node has shut down. */
 enum after_stop {
-    /* Exit.  This is the default. */
     AFTER_STOP_EXIT,
     /* The node was removed.  Stay up without serving until a signal arrives.  If the process
      * exited, it might be restarted and join the cluster again, which would undo the removal. */
@@ -34,7 +33,9 @@ enum after_stop {
     /* The node was removed.  Move the data directory aside, restart, and join the cluster as a new
      * member. */
     AFTER_STOP_REJOIN,
-    /* The node was a donor, and has left the cluster.  Delete the data directory, and restart. */
+    /* The node ran with --donor: its only job was to pass a restored backup on to the other nodes,
+     * and it has now left the cluster.  Delete the data directory, restart, and stand by until a
+     * backup is needed again (bootstrap/donor.h). */
     AFTER_STOP_STAND_BY,
     /* The node was a donor whose copy may be outdated.  Move the data directory aside, and restart
      * (donor.h). */
@@ -100,8 +101,8 @@ struct process {
     /* True if the node is a new witness (a voter without data) that must get the cluster's id
      * from one of its --peers. */
     bool must_ask_cluster_id;
-    /* True if a signal arrived during startup, while the process was waiting for an address or for
-     * other nodes.  The remaining steps of the startup are then skipped. */
+    /* True if SIGTERM or SIGINT has interrupted a wait during startup, such as the wait for other
+     * nodes.  The remaining steps of the startup are then skipped. */
     bool stopped_early;
 
     /* A random number with which this process identifies itself while it has no data. */

@@ -39,7 +39,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The sweep looks at PATH.old, and at PATH.old2 up to this number. */
+/* A rejoin keeps the old data directory as PATH.old, or as PATH.old2, PATH.old3 and so on if that
+ * name is taken.  server_sweep_old_directories cleans up only up to this number. */
 enum { OLD_DIRECTORIES_MAX = 9 };
 
 static int start_anew(const struct process *process)
@@ -103,20 +104,20 @@ static bool on_state_row(void *arg, struct slice key, struct slice text)
     return true;
 }
 
-/* Returns true if `identity` was created by a restore of several nodes.  Repeating such a restore
- * gives the same cluster id, timeline and member ids, so they do not identify one cluster. */
+/* Returns true if `identity` comes from restoring a backup as a cluster of several nodes.  The
+ * nodes are restored separately and must agree on all ids, so the ids are not random.  Restoring
+ * the same backup twice can therefore give two different clusters with identical ids. */
 static bool is_from_repeatable_restore(const struct identity *identity)
 {
-    return identity->lineage.founded_ms != 0 && identity->recovered_at == 0 &&
-           strchr(identity->members, ',') != NULL;
+    bool is_restored = identity->lineage.founded_ms != 0 && identity->recovered_at == 0;
+    bool has_several_members = strchr(identity->members, ',') != NULL;
+    return is_restored && has_several_members;
 }
 
-/* Returns true if the running node has every write that the former member in `path` acknowledged.
- * That is certain only if the running cluster itself has removed that member.  If the cluster has
- * since been restored, recovered or started empty, `path` may hold the last copy of some writes.
- * A witness stores no writes. */
-static bool is_superseded(const char *path, const struct process *process,
-                          const struct node_status *status)
+/* Returns true if the old data directory `path` certainly holds no acknowledged write that the
+ * running node lacks. */
+static bool is_safe_to_delete(const char *path, const struct process *process,
+                              const struct node_status *status)
 {
     char message[STORAGE_MESSAGE_MAX];
     struct identity identity;
@@ -126,8 +127,14 @@ static bool is_superseded(const char *path, const struct process *process,
         return false;
     directory_scan_rows(path, READONLY_LOG, on_log_row, &old);
     directory_scan_rows(path, READONLY_STATE, on_state_row, &old);
-    if (!old.was_removed || identity.witness)
-        return old.was_removed;
+    if (!old.was_removed)
+        return false;
+    /* The directory of a witness holds no writes that could be lost. */
+    if (identity.witness)
+        return true;
+    /* `path` may be deleted only if the cluster has run on unbroken since it removed the node that
+     * used `path`.  If the cluster has been restored, recovered or started empty in between, `path`
+     * may hold the last copy of some writes. */
     return !is_from_repeatable_restore(&identity) &&
            statemachine_was_removed(node_statemachine(process->node), identity.id) &&
            old.timeline == status->timeline && old.revision <= status->revision;
@@ -146,10 +153,10 @@ void server_sweep_old_directories(struct process *process, const struct node_sta
         else
             snprintf(path, sizeof path, "%s.old%u", process->path, n);
         bool exists = access(path, F_OK) == 0;
-        if (exists && !is_superseded(path, process, status))
+        if (exists && !is_safe_to_delete(path, process, status))
             continue;
-        /* If the directory does not exist, this call finishes a deletion that a crash has cut
-         * short. */
+        /* Even if `path` does not exist, data_directory_remove may have work to do: it finishes a
+         * removal that a crash has interrupted. */
         if (data_directory_remove(path, message) != OK)
             log_error("cannot delete the data from before this node's removal", "why=\"%s\"",
                       message);

@@ -11,9 +11,9 @@ struct process;
  * succeeds. */
 int server_after_removal(const struct process *process);
 
-/* Call about once a second while a node with --rejoin runs.  Once the node is a voter and has
- * caught up, this function deletes the directories that the node had before its earlier removals.
- */
+/* Deletes the old data directories that this node moved aside when it rejoined the cluster.  Does
+ * nothing until the node is a voter and has caught up.  Call about once a second while a node with
+ * --rejoin runs. */
 void server_sweep_old_directories(struct process *process, const struct node_status *status);
 
 #endif

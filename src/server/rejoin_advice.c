@@ -103,8 +103,7 @@ char *server_rejoin_command(const struct process *process, const char *join, con
     return start_command(process, server_aside_command(process->path), "join", join, replace);
 }
 
-/* Logs `sentence` as an error together with `command`, and frees `command`. */
-static void log_command(const char *sentence, char *command)
+static void log_and_free_command(const char *sentence, char *command)
 {
     log_error(sentence, "command=\"%s\"", command);
     free(command);
@@ -115,17 +114,19 @@ void server_advise_on_damage(const struct process *process)
     char others[PEER_LIST_MAX];
     server_stored_peers(process->path, others);
     if (process->options.witness) {
-        log_command("run this to replace the witness",
-                    server_rejoin_command(process, NULL, process->options.id));
+        log_and_free_command("run this to replace the witness",
+                             server_rejoin_command(process, NULL, process->options.id));
         return;
     }
     if (others[0] != '\0')
-        log_command("if the other members have a leader, run this to fetch the data from them",
-                    server_rejoin_command(process, others, process->options.id));
-    log_command(others[0] != '\0'
-                    ? "if the majority is lost for good, run this to see what can be saved here"
-                    : "this node has the only copy of the data; run this to see what can be saved",
-                server_tool_command("recover", process->path));
+        log_and_free_command(
+            "if the other members have a leader, run this to fetch the data from them",
+            server_rejoin_command(process, others, process->options.id));
+    log_and_free_command(
+        others[0] != '\0'
+            ? "if the majority is lost for good, run this to see what can be saved here"
+            : "this node has the only copy of the data; run this to see what can be saved",
+        server_tool_command("recover", process->path));
 }
 
 void server_advise_joining(const struct process *process)
@@ -136,9 +137,10 @@ void server_advise_joining(const struct process *process)
          * found only peers that have no data. */
         return;
     list_others(process, others);
-    log_command("if this node was a member, and the others have a leader, run this to fetch the "
-                "data from them",
-                start_command(process, NULL, "join", others, process->options.id));
+    log_and_free_command(
+        "if this node was a member, and the others have a leader, run this to fetch the "
+        "data from them",
+        start_command(process, NULL, "join", others, process->options.id));
 }
 
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
@@ -186,10 +188,8 @@ void server_warn_if_alone(const struct process *process)
     free(command);
 }
 
-/* Called when the cluster has refused this node, or a newer cluster has replaced the node's own.
- * If the node runs with --rejoin, logs how to give it a new volume in Kubernetes.  Despite
- * --rejoin, the node does not discard its data by itself, because that data may be the only good
- * copy. */
+/* Logs how to give this node a new, empty volume in Kubernetes, where nodes run with --rejoin.  The
+ * node does not discard its data by itself, because that data may be the only good copy. */
 static void advise_new_volume(const struct process *process)
 {
     if (process->options.rejoin)
@@ -214,10 +214,11 @@ void server_refused(const struct process *process, const char *why)
             "further member with an empty one, its own --id and --raft-addr, and --join=%s",
             why, by != NULL ? by : "ADDRESS");
     advise_new_volume(process);
-    log_command(process->options.witness
-                    ? "run this to replace the witness"
-                    : "to rejoin the cluster and fetch all data from the other members, run this",
-                server_rejoin_command(process, by, process->options.id));
+    log_and_free_command(
+        process->options.witness
+            ? "run this to replace the witness"
+            : "to rejoin the cluster and fetch all data from the other members, run this",
+        server_rejoin_command(process, by, process->options.id));
     panic(EXIT_STATUS_REFUSED, "the cluster refuses this node: %s", why);
 }
 
@@ -228,9 +229,11 @@ void server_advise_on_fence(const struct process *process, const char *raft_addr
               "from its own",
               "raft_addr=%s", raft_addr);
     advise_new_volume(process);
-    log_command("to set this node's data aside and join the newer cluster, stop it and run this",
-                server_rejoin_command(process, raft_addr, NULL));
-    log_command("to continue with the old cluster instead, stop all nodes of the newer one and "
-                "this node, run this, and start this node again",
-                server_tool_command("resume", process->path));
+    log_and_free_command(
+        "to set this node's data aside and join the newer cluster, stop it and run this",
+        server_rejoin_command(process, raft_addr, NULL));
+    log_and_free_command(
+        "to continue with the old cluster instead, stop all nodes of the newer one and "
+        "this node, run this, and start this node again",
+        server_tool_command("resume", process->path));
 }

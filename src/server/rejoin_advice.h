@@ -27,9 +27,9 @@ void server_advise_on_fence(const struct process *process, const char *raft_addr
  * data. */
 void server_advise_on_damage(const struct process *process);
 
-/* Call this when a node that was started with --peers has no data directory, but seems to have had
- * one before.  Logs a command with which the operator can make the node join those peers again,
- * replacing its own former member. */
+/* Call this when a node that was started with --peers seems to have lost its data directory.  Logs
+ * a command with which the operator can make the node join those peers again, using --join and
+ * --replace. */
 void server_advise_joining(const struct process *process);
 
 /* Call this when a new cluster is waiting for initial members that have not started.  Logs a

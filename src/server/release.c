@@ -1,4 +1,5 @@
-/* release.c - decides when a running node lends its data directory to `holdfast recover`. */
+/* release.c - shuts a running node down so that `holdfast recover --running` can open its data
+ * directory, and restarts the node afterwards. */
 #include "release.h"
 
 #include "damage.h"

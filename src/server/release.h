@@ -1,9 +1,10 @@
-/* release.h - the node's side of `holdfast recover --running` (directory_release.h).
+/* release.h - makes a running node close and unlock ("release") its data directory, so that
+ * `holdfast recover --running` can work on the directory (directory_release.h).
  *
- * A recovery takes a node out of its cluster for good.  So a node gives up its data directory only
- * if it has had no leader for longer than an election takes.  That protects a node of a working
- * cluster from a mistaken command.  A node that is cut off from the others does give up its
- * directory, so the command also asks the other members (src/tools/old_members.h). */
+ * A recovery takes a node out of its cluster for good.  So the node agrees only if it has had no
+ * leader for longer than an election takes.  That protects a node of a working cluster from a
+ * mistaken command.  A node that is cut off from the others does agree, so the command also asks
+ * the other members (src/tools/old_members.h). */
 #ifndef SERVER_RELEASE_H
 #define SERVER_RELEASE_H
 
@@ -12,12 +13,14 @@
 struct process;
 struct node_status;
 
-/* Call about once a second while the node runs.  Returns true if the node should shut down, and
- * then call release_wait_and_restart. */
+/* Returns true if `holdfast recover --running` has asked for the data directory, and the node has
+ * been without a leader for long enough.  The caller must then close the node and call
+ * release_wait_and_restart.  Call about once a second while the node runs. */
 bool release_is_due(struct process *process, const struct node_status *status);
 
-/* Call after the node has been closed.  Waits until the command has ended, and restarts the
- * process.  Returns the exit status if a signal arrives first, or if the restart fails. */
+/* Waits until `holdfast recover --running` has finished with the data directory, and then restarts
+ * the process.  The node must already be closed.  Returns an exit status only if SIGTERM or SIGINT
+ * arrives first, or if the restart fails. */
 int release_wait_and_restart(const struct process *process);
 
 #endif

@@ -59,17 +59,16 @@ static void apply(struct process *process)
     admission_set_limits(process->admission, &admission);
 }
 
-/* Compares the newly read options, `fresh`, with those of the process, and lists the names of the
- * changed options in `out`.  Copies the changed options that need no restart (OPTION_LIVE).
- *
- * Options for creating or joining a cluster are not compared.  The startup code may have
- * overwritten them (--discover sets --join), so they could differ although the user has changed
- * nothing. */
+/* Compares the newly read options, `fresh`, with process->options, and lists the names of the
+ * changed options in `out`.  Updates process->options with the changes that need no restart
+ * (OPTION_LIVE). */
 static void copy_live_options(struct process *process, const struct options *fresh,
                               struct reloaded *out)
 {
     for (const struct flag *flag = options_table; flag->name != NULL; flag++) {
         bool live = (flag->groups & OPTION_LIVE) != 0;
+        /* Skip the options for creating or joining a cluster.  They can differ although the user
+         * has changed nothing, because startup overwrites them: --discover sets --join. */
         if ((flag->groups & OPTION_BOOTSTRAP) != 0 || is_same(flag, &process->options, fresh))
             continue;
         text_append(live ? out->changed : out->needs_restart, sizeof out->changed, ",", flag->name);

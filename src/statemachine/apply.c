@@ -38,15 +38,15 @@
 #include <holdfast/statemachine_reads.h>
 
 /* Subtracts the cost of decoding a command and checking its permissions from `*work`, the budget of
- * processor time.  A large command takes several calls to apply.  Every call decodes the command,
- * but only the first call checks the permissions.
+ * processor time.  A large command is applied in several turns.  It is decoded in every turn, but
+ * its permissions are checked only in the first.
  *
- * Run the command first, and subtract this cost afterwards.  Otherwise the cost alone could use up
- * a small budget in every call, and the command would never make progress. */
-static void spend_on_decoding(const struct command *command, bool is_first_call, uint64_t *work)
+ * Call this at the end of a turn.  At the start, the cost could use up a small budget before any
+ * work is done, and the command would never make progress. */
+static void spend_on_decoding(const struct command *command, bool is_first_turn, uint64_t *work)
 {
     enum { WORK_DECODE_STEP = 2 };
-    uint64_t permission_work = is_first_call && command->as != 0 ? WORK_PERMISSION : 0;
+    uint64_t permission_work = is_first_turn && command->as != 0 ? WORK_PERMISSION : 0;
     work_spend(work, (WORK_DECODE_STEP + permission_work) * command->n);
 }
 
@@ -259,9 +259,9 @@ enum err statemachine_query(struct statemachine *sm, struct program_run *run, st
     else if (begins && command.as != 0)
         result->err = auth_store_authorize(sm, 0, &command, &result->failed_op);
     run->lease_clock_ms = max_u64(run->lease_clock_ms, statemachine_lease_clock(sm));
-    /* This call may resume a paused KV_POP, which searches a queue for a job that no worker has
-     * taken.  The search normally uses a cache of the taken jobs (claim_cache.h).  Other requests
-     * may have changed that cache during the pause, so finish the search without it. */
+    /* A KV_POP that resumes in this call must not use the cache of claimed jobs, which other
+     * requests may have changed since the last call.  A KV_POP that starts in this call sets the
+     * flag for itself. */
     run->uses_claim_cache = false;
     if (result->err == OK)
         err = program_continue(sm, run, &command, work, result);

@@ -40,34 +40,26 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    /* The result of a request with an idempotency key is stored for retries, even if the cluster
-     * has reached its limit on disk space.  Storing the result may exceed that limit by this many
-     * bytes.  Every member keeps pages in reserve for this (STATE_RESERVE_PAGES). */
+    /* The result of a request with an idempotency key is stored for retries.  All such results
+     * together may take the cluster this many bytes beyond its limit on disk space.  Every member
+     * keeps pages in reserve for this (STATE_RESERVE_PAGES). */
     RESULT_OVERDRAFT_BYTES = 512 * 1024,
-    /* Like RESULT_OVERDRAFT_BYTES, but for the result of a command that changes keys, such as a
-     * delete.  This margin is larger, so that the results of requests that change nothing cannot
-     * use up the space that a delete needs. */
+    /* The result of a request that changes keys may go further beyond the limit, up to this many
+     * bytes.  In a full store, where puts are refused, this keeps deletes working after other
+     * results have used up RESULT_OVERDRAFT_BYTES. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
-    /* Clients must be able to delete keys one by one on a full disk, but each delete with an
-     * idempotency key stores its result for retries.  So each member reserves space for one result
-     * per live key, up to this many bytes, or tens of thousands of results.  The reserve is this
-     * large because a result that its client does not acknowledge stays until it expires. */
+    /* The most disk space that a member reserves for the results of future deletes.  A delete with
+     * an idempotency key stores its result for retries, and must work even on a full disk.  This
+     * much is enough for thousands of deletes whose results have not expired yet. */
     RESULT_RESERVE_BYTES_MAX = 6 * 1024 * 1024,
     /* A worker that takes a job from a queue (KV_POP) may create a key, the "claim", that marks the
-     * job as taken.  Workers must be able to drain a queue even in a full store, so a claim may
-     * exceed both limits:
-     *   - the quota, by this many bytes;
-     *   - the limit on disk space, by this many bytes plus the margin for deletes. */
+     * job as taken.  Claims get this many extra bytes beyond the limits on space, so that workers
+     * can drain a queue even in a full store. */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
-    /* The result of a write with an idempotency key is stored for retries.  While all stored
-     * results together fit into this many bytes, a new result is exempt from the cluster's limit on
-     * disk space (the charge limit).
-     *
-     * That limit is what a majority of the voters can store, so it can suddenly fall far below the
-     * space already used.  For example, a voter fails, and the remaining majority includes one with
-     * a full disk.  Without the exemption, every write with an idempotency key would then be
-     * refused, even a delete. */
+    /* While the stored results total at most this many bytes, a new result is stored without a
+     * check of the disk space.  So deletes with an idempotency key work even if the cluster is far
+     * over its limit. */
     RESULTS_ALWAYS_STORED_BYTES = 256 * 1024,
 };
 
@@ -99,10 +91,8 @@ static uint64_t rows_charge(const struct command *command)
 }
 
 /* Returns an estimate of how much the command adds to the state.  Assumes that each put creates a
- * new key, and that all branches of a transaction run.
- *
- * A KV_POP can create a key that marks a queue item as taken.  The estimate leaves that key out,
- * because it has its own allowance beyond the space limits (CLAIM_OVERDRAFT_BYTES). */
+ * new key, and that all branches of a transaction run.  Ignores KV_POP, whose writes
+ * charges_check_claim checks separately. */
 static struct growth growth_of(const struct command *command)
 {
     struct growth all = { .charge = rows_charge(command) };
@@ -184,16 +174,12 @@ static uint64_t result_reserve(uint64_t keys)
     return min_u64(keys * result_charge(result_size_max(1, 0)), RESULT_RESERVE_BYTES_MAX);
 }
 
-/* Returns by how many bytes the stored result of a command that changes keys may exceed the limit
- * on disk space (`charge_limit`).  This allowance exists for deletes.  They must work even at the
- * limit, but a delete with an idempotency key needs space to store its result for retries.
- *
- * Clients may delete the keys one by one, with one result each.  So the allowance grows with the
- * number of keys in the store.  The keys are counted as of before the current log entry, so that a
- * delete does not shrink its own allowance. */
+/* Returns the number of bytes by which a delete may exceed the limit on disk space.  A delete needs
+ * space to store its result for retries. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
-    return DELETE_OVERDRAFT_BYTES + result_reserve(sm->applied_keys);
+    uint64_t keys_before_entry = sm->applied_keys;
+    return DELETE_OVERDRAFT_BYTES + result_reserve(keys_before_entry);
 }
 
 /* ---- checks while an entry is applied */
@@ -203,10 +189,10 @@ static enum err check_charge_limit(struct statemachine *sm, uint64_t charge, uin
     uint64_t total = sm->mvcc.charged + charge;
     if (charge == 0 || saturating_sub(total, sm->charge_limit) <= overdraft)
         return OK;
-    /* The write does not fit.  Record how much space it needs, so that the leader can try to find
-     * that space and propose the write again.  The need is what the entry's earlier operations have
-     * used, plus `charge` for this operation.  Later operations may need more. */
-    sm->needed_bytes = total - sm->applied_charged;
+    /* Report how many bytes this log entry needs, up to and including the refused write.  The
+     * leader proposes the entry again if that much disk space becomes available. */
+    uint64_t total_before_entry = sm->applied_charged;
+    sm->needed_bytes = total - total_before_entry;
     return ERR_NO_SPACE;
 }
 
@@ -234,9 +220,9 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth)
     return check_charge_limit(sm, growth.charge, delete_overdraft(sm) + CLAIM_OVERDRAFT_BYTES);
 }
 
-/* Returns ERR_IDEMPOTENCY_FULL if the entry has an idempotency key, and there is no space to store
- * its result of `size` bytes.  On that error, the client libraries resend the command without the
- * key, so that no result has to be stored.  A delete therefore still works in a full store. */
+/* Checks that there is space to store the current command's result, of `size` bytes, for retries.
+ * The result may exceed the limit on disk space by `overdraft` bytes.  Returns ERR_IDEMPOTENCY_FULL
+ * if it does not fit.  A command without an idempotency key stores no result, and always passes. */
 static enum err check_result(struct statemachine *sm, size_t size, uint64_t overdraft)
 {
     if (sm->idempotency.key.size == 0 ||
@@ -247,16 +233,15 @@ static enum err check_result(struct statemachine *sm, size_t size, uint64_t over
 }
 
 /* Checks that there is space to store a command's result under its idempotency key.  The check
- * comes before the command runs, because a later refusal could mean rolling back the delete of a
- * million keys.
- *
- * Deletes must work in a full store.  So the result of a command that changes keys may exceed the
- * limit on disk space by delete_overdraft().  This check assumes that the command will change keys.
- * If it changes none, charges_end repeats the check with a smaller allowance. */
+ * comes before the command runs, because refusing a command afterwards means undoing all its
+ * changes. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes)
 {
     if (!idempotency_can_store(sm, value_bytes))
         return ERR_IDEMPOTENCY_FULL;
+    /* The command has not run yet, and may be a delete, which must work even in a full store.  So
+     * allow every command the large overdraft of a delete here.  charges_end checks again with a
+     * smaller overdraft if no keys were changed. */
     return check_result(sm, result_size_max(ops, value_bytes), delete_overdraft(sm));
 }
 

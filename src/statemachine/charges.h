@@ -6,7 +6,8 @@
  *
  * Each check returns OK if the write fits, and ERR_NO_SPACE if it does not.  A write with an
  * idempotency key also needs space to store its result.  If only that space is lacking, the check
- * returns ERR_IDEMPOTENCY_FULL. */
+ * returns ERR_IDEMPOTENCY_FULL.  The client libraries then resend the write without its idempotency
+ * key. */
 #ifndef STATEMACHINE_CHARGES_H
 #define STATEMACHINE_CHARGES_H
 
@@ -33,12 +34,12 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth);
 /* If the current entry has an idempotency key, checks that there is space to store a result with
  * `ops` operations and `value_bytes` of returned data. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes);
-/* Must be called after each command, to account for its disk space.  It adds the space of the rows
- * that the command has written for things other than keys, such as leases and roles.
+/* Must be called after each command.  Counts the disk space of any leases, roles or tokens that the
+ * command has written.
  *
- * A command that has changed nothing may still need space, to store its result under its
- * idempotency key.  If that space is lacking, the function replaces the result by
- * ERR_IDEMPOTENCY_FULL. */
+ * May replace `result` by ERR_IDEMPOTENCY_FULL if the command has an idempotency key, and so must
+ * store its result.  This happens only to a transaction or a failed command that has changed no
+ * keys: the last of the disk space is kept for the results of deletes. */
 void charges_end(struct statemachine *sm, const struct command *command, bool changed_keys,
                  struct command_result *result);
 struct charges charges_now(const struct statemachine *sm);

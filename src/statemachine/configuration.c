@@ -7,13 +7,17 @@
  *                             0123456789abcdef voter,incarnation=5a0c6f1e2b3d4f59 localhost:9001
  *                             89abcdef01234567 learner,replaces=0123456789abcdef localhost:9004
  *     initial_configuration   (the cluster's first configuration, in the same form)
- *     fewest_voters           3 (only if a configuration had fewer voters than the first)
+ *     fewest_voters           3
  *     cluster_version         2
  *     removed                 76543210fedcba98 ...
  *     timeline                3f9d0c27a41be586
  *
- * A configuration begins with the index of its log entry and its kind: "simple" or "joint", or
- * "bootstrapping" if no log entry holds it.  One line for each member follows.
+ * A configuration begins with the index of its log entry and its kind, "simple" or "joint".  One
+ * line for each member follows.  A new cluster's configuration is in no log entry yet, and has
+ * index 0 and the kind "bootstrapping".
+ *
+ * `removed` lists the ids of removed members.  `fewest_voters` is the smallest number of voters
+ * that the cluster has had.  That row is absent until the cluster shrinks below its initial size.
  *
  * A cluster that is rebuilt from an empty store uses the same revision numbers again.  It gets a
  * different `timeline`, so that clients can detect the rebuild (statemachine_timeline).

@@ -6,17 +6,15 @@
  * or its client acknowledges it.  A result is never evicted to free memory.  New commands are
  * refused instead.
  *
- * A few hundred pops of large jobs can return 64 MiB.  So results with much data have a budget of
- * their own.  When that budget is used up, only writes that would return much data are refused.
+ * Large results have a memory budget of their own, so that they cannot crowd out the small ones.
  *
  * Windows are measured by a replicated clock.  The clock advances by the difference between the
  * time stamps of log entries, but only between entries of the same term.  So results do not expire
  * early if a new leader's wall clock is an hour ahead.
  *
  * The state may be flushed to disk while an entry is only partly applied.  After a crash, the node
- * rolls that entry back.  The rollback restores the keys, but not the rows of TABLE_IDEMPOTENCY.
- * So these rows change only once the entry is complete, in idempotency_applied, and never in
- * idempotency_find. */
+ * rolls back that entry's changes to user data, but not to TABLE_IDEMPOTENCY.  So this table is
+ * changed only once the entry is complete, in idempotency_applied. */
 #include "idempotency.h"
 
 #include "mvcc/tables.h"
@@ -46,8 +44,8 @@ struct saved_result {
     RB_ENTRY(saved_result) by_key, by_end;
     uint64_t owner, end_ms;
     struct blob *row;
-    /* True if the result has more than IDEMPOTENCY_SMALL_DATA_MAX bytes of keys and values.  Such
-     * results have a separate memory budget, `data_bytes`. */
+    /* True if the result returns more than IDEMPOTENCY_SMALL_DATA_MAX bytes of data to the client.
+     * Large and small results have separate memory budgets. */
     bool is_large;
     uint8_t key_size;
     unsigned char key[IDEMPOTENCY_ROW_KEY_MAX];
@@ -90,13 +88,13 @@ RB_GENERATE_PRIVATE(results_by_end, saved_result, by_end, compare_ends)
 
 /* ---- the clock by which stored results expire */
 
-/* Returns the time of `entry` on the clock by which stored results expire.  That is the clock's
- * last stored value, plus the wall-clock time since the entry that stored it.  If the two entries
- * have different terms, nothing is added, because their time stamps may come from different
- * leaders' clocks. */
-static uint64_t time_at(const struct saved_results *all, const struct record *entry)
+/* Returns what the expiry clock reads when `entry` is applied. */
+static uint64_t expiry_clock_at(const struct saved_results *all, const struct record *entry)
 {
     const struct idempotency_clock *clock = &all->clock;
+    /* Add the time since the clock's last update, but only within one term.  Time stamps from
+     * different terms may come from different leaders' clocks, and cannot be subtracted.  The time
+     * that is lost only makes results expire a little later. */
     bool runs = entry->term == clock->term && entry->time_ms > clock->stamp_ms;
     return clock->elapsed_ms + (runs ? entry->time_ms - clock->stamp_ms : 0);
 }
@@ -108,13 +106,11 @@ static struct slice clock_row(const struct saved_results *all,
     return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
-/* Sets the expiry clock of the stored results to `now_ms`, and writes the clock to the replicated
- * state.  Within one term, this happens at most once a second.
- *
- * The clock stands still from its last update in one term until its first update in the next,
- * because two leaders' time stamps cannot be compared.  That is harmless: results are only kept a
- * little longer. */
-static void tick(struct statemachine *sm, const struct record *entry, uint64_t now_ms)
+/* Stored results expire by a replicated clock, so that all nodes drop them at the same entry.
+ * Advances that clock to `now_ms`, its reading at `entry`.  To save writes, does nothing if the
+ * clock was advanced in the same term less than TICK_MS ago. */
+static void advance_expiry_clock(struct statemachine *sm, const struct record *entry,
+                                 uint64_t now_ms)
 {
     struct saved_results *all = sm->saved_results;
     if (entry->term == all->clock.term && now_ms - all->clock.elapsed_ms < TICK_MS)
@@ -210,9 +206,8 @@ static void store(struct statemachine *sm, struct saved_result *saved_result)
     keep(sm->saved_results, saved_result);
 }
 
-/* Deletes the stored result of a write with an idempotency key.  This usually costs no disk write:
- * most clients acknowledge a result so soon that its row is still in the write buffer, and is
- * simply removed from there. */
+/* Deletes a stored result from the state and from memory.  This usually costs no disk write,
+ * because most results are deleted while their row is still in the write buffer. */
 static void drop(struct statemachine *sm, struct saved_result *saved_result)
 {
     tables_replace(&sm->mvcc.tables, TABLE_IDEMPOTENCY, key_of(saved_result),
@@ -222,16 +217,12 @@ static void drop(struct statemachine *sm, struct saved_result *saved_result)
 
 /* ---- before a command */
 
-/* `command` retries an earlier write, whose result is `stored_result`.  Returns true if that result
- * is larger than a log entry of the class `cost` may return.
- *
- * A retry executes nothing, but returning megabytes takes time too.  So the retry is then refused,
- * and the leader proposes it again in a more expensive class, whose rate the leader limits. */
 static bool is_too_large_for(enum write_cost cost, const struct command *command,
                              struct slice stored_result)
 {
     size_t headers = (1 + (size_t)command->n) * RESULT_HEAD_BYTES;
-    return exceeds_result_limit(cost, saturating_sub(stored_result.size, headers));
+    size_t returned_bytes = saturating_sub(stored_result.size, headers);
+    return exceeds_result_limit(cost, returned_bytes);
 }
 
 static void replay(struct statemachine *sm, struct saved_result *saved_result,
@@ -241,6 +232,9 @@ static void replay(struct statemachine *sm, struct saved_result *saved_result,
     struct idempotency_row row = row_of(saved_result);
     struct command_result first;
     bool is_same_request = row.fingerprint == command->idempotency.fingerprint;
+    /* Returning a large result takes time, so the leader must have marked the entry as expensive.
+     * If the class in `entry->cost` is too low, fail and report the class that is needed.  The
+     * leader then proposes the command again in that class. */
     if (is_same_request && is_too_large_for(entry->cost, command, row.result)) {
         bool is_moderate = !is_too_large_for(MODERATELY_EXPENSIVE, command, row.result);
         result->err = ERR_OVERLOADED;
@@ -273,7 +267,7 @@ bool idempotency_find(struct statemachine *sm, const struct record *entry,
     if (command->idempotency.key.size == 0)
         return false;
     struct saved_result *saved_result = find(all, command->as, command->idempotency.key);
-    if (saved_result != NULL && saved_result->end_ms >= time_at(all, entry)) {
+    if (saved_result != NULL && saved_result->end_ms >= expiry_clock_at(all, entry)) {
         replay(sm, saved_result, entry, command, result);
         return true;
     }
@@ -342,8 +336,8 @@ void idempotency_applied(struct statemachine *sm, const struct record *entry,
     struct saved_result *saved_result;
     if (all->n == 0 && !idempotency_is_given(&sm->idempotency))
         return;
-    uint64_t now_ms = time_at(all, entry);
-    tick(sm, entry, now_ms);
+    uint64_t now_ms = expiry_clock_at(all, entry);
+    advance_expiry_clock(sm, entry, now_ms);
     if (sm->idempotency.key.size > 0 && idempotency_stores(result->err)) {
         remember(sm, result, now_ms);
         saved_result = find(all, sm->idempotency_owner, sm->idempotency.key);

@@ -19,11 +19,11 @@ void idempotency_fini(struct statemachine *sm);
  * result of the first attempt.  It also happens after an error, which `result` then reports. */
 bool idempotency_find(struct statemachine *sm, const struct record *entry,
                       const struct command *command, struct command_result *result);
-/* Returns false if the current command's result is too large to be stored for retries at the
- * moment.  The result has `data_bytes` bytes of keys and values.  Results above
- * IDEMPOTENCY_SMALL_DATA_MAX share a separate memory budget, and the function checks only that
- * budget.  So it returns true for any smaller result, and for a command without an idempotency
- * key. */
+/* Returns true if there is room to store the current command's result for retries.  The result has
+ * `data_bytes` bytes of keys and values.
+ *
+ * Only a result above IDEMPOTENCY_SMALL_DATA_MAX bytes can be refused, when the memory budget for
+ * large results is used up.  A command without an idempotency key is never refused. */
 bool idempotency_can_store(struct statemachine *sm, size_t data_bytes);
 /* Returns the total size of the rows, with their keys, that hold the results stored for retries. */
 uint64_t idempotency_stored_bytes(const struct statemachine *sm);

@@ -45,6 +45,7 @@ static const char IMPORT_ROW[] = "import";
  * (kv_position.sub).  An import may add a change to an old revision, and needs a sub-revision that
  * is still unused there.  So it counts from this value, far above those of ordinary changes. */
 #define IMPORT_SUB_FIRST (UINT64_C(1) << 31)
+#define IMPORT_SUBS_AVAILABLE ((UINT64_C(1) << 32) - IMPORT_SUB_FIRST)
 enum { ROW_MAX = 128 };
 
 /* ---- the import's progress, as a row of TABLE_META */
@@ -75,7 +76,7 @@ enum err import_load(struct statemachine *sm)
                    &import->session, &import->source, &import->digest, &import->loaded_revision,
                    &import->subs_used, &is_exact);
     import->is_exact = is_exact != 0;
-    return n == 6 && import->subs_used < IMPORT_SUB_FIRST ? OK : ERR_CORRUPT;
+    return n == 6 && import->subs_used < IMPORT_SUBS_AVAILABLE ? OK : ERR_CORRUPT;
 }
 
 bool statemachine_is_importing(const struct statemachine *sm)
@@ -116,8 +117,10 @@ static uint32_t next_sub(struct statemachine *sm)
     return sub;
 }
 
-/* Replaces the key with the imported item `change`, without creating a new revision.  If
- * `change->version` is 0, the item is a delete, and the key is only removed. */
+/* Makes a key match etcd's copy, `change`, without creating a new revision:
+ *   1. If the key exists here, deletes it, as part of the latest revision.
+ *   2. Puts etcd's value, as part of the revision `change->revision`.
+ * A `change->version` of 0 means that etcd does not have the key, so step 2 is skipped. */
 static enum err load_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -139,9 +142,9 @@ static enum err load_change(struct statemachine *sm, const struct kv_item *chang
 }
 
 /* Replays one of etcd's changes as an ordinary put or delete.  The key's revision and version are
- * not copied from etcd: if the data was equal before, the put computes the same numbers as etcd
- * did.  The import tool detects any mismatch by comparing its checksum of etcd's keys with
- * `sm->import.digest`. */
+ * computed here, not copied from `change`.  They come out the same as in etcd if this store was an
+ * exact copy of etcd before.  The import tool compares checksums (`sm->import.digest`) to make
+ * sure. */
 static enum err append_change(struct statemachine *sm, const struct kv_item *change, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -207,9 +210,9 @@ static enum err append(struct statemachine *sm, struct slice changes, uint64_t t
         if (more && next.revision == change.revision)
             continue;
         mvcc_commit(&sm->mvcc);
-        /* The store's revision must stay equal to etcd's.  But if etcd's revision only deleted keys
-         * that this store does not have, the commit above created no revision.  In that case raise
-         * the revision directly, which also discards the older history. */
+        /* If the copy is not exact, etcd may have deleted a key that this store lacks.  Such a
+         * delete creates no revision here, so jump to etcd's revision.  Also compact the history,
+         * so that no watch silently misses the delete. */
         if (sm->mvcc.revision != change.revision)
             raise_revision_and_compact(sm, change.revision, time_ms);
     }
@@ -245,12 +248,12 @@ static enum err check(const struct statemachine *sm, const struct import_step *s
     if ((adds || action == IMPORT_FINISH) &&
         statemachine_count_leases(sm, &(uint64_t){ 0 }) > LEASES_MAX)
         return ERR_TOO_LARGE;
-    /* Refuse the step if it could run out of sub-revision numbers.  An import uses the numbers from
-     * IMPORT_SUB_FIRST (2^31) to 2^32 - 1.  Those are 2^31 numbers, so `subs_used` must stay below
-     * IMPORT_SUB_FIRST.  Each key may need two numbers: one to delete its old version, and one to
-     * store the new version. */
+    /* Each imported delete or put takes a new number from a finite counter (next_sub).  Refuse this
+     * log entry if the counter could run out.  The entry may both delete and put each of its
+     * IMPORT_ITEMS_MAX keys. */
     enum { SUBS_PER_STEP_MAX = 2 * IMPORT_ITEMS_MAX };
-    return sm->import.subs_used + SUBS_PER_STEP_MAX >= IMPORT_SUB_FIRST ? ERR_TOO_LARGE : OK;
+    bool may_run_out = sm->import.subs_used + SUBS_PER_STEP_MAX >= IMPORT_SUBS_AVAILABLE;
+    return may_run_out ? ERR_TOO_LARGE : OK;
 }
 
 static enum err run(struct statemachine *sm, const struct import_step *step, uint64_t time_ms,
@@ -283,7 +286,8 @@ static enum err run(struct statemachine *sm, const struct import_step *step, uin
             leases_set_imported(sm, &lease);
         return OK;
     default:
-        /* No client could renew a lease during the import, so that time must not count. */
+        /* No client could renew a lease during the import, so give every lease its full time to
+         * live again. */
         leases_restart_all(sm);
         import->session = 0;
         return OK;

@@ -37,25 +37,21 @@ static const char AWAITED_ROW[] = "awaits_jump";
 /* ---- choosing the new revision */
 
 /* Returns the revision that a cluster would have at `time_ms` if it had made REVISIONS_PER_MS
- * revisions in every millisecond since EPOCH_MS.  No real cluster is that fast.
- *
- * min_u64 keeps an absurdly late `time_ms` from overflowing the multiplication.  The return value
- * is then still above JUMP_REVISION_MAX, so jump_target rejects it. */
+ * revisions in every millisecond since EPOCH_MS.  No real cluster is that fast. */
 static uint64_t revision_clock(uint64_t time_ms)
 {
-    return REVISIONS_PER_MS * min_u64(saturating_sub(time_ms, EPOCH_MS), JUMP_REVISION_MAX);
+    uint64_t elapsed_ms = saturating_sub(time_ms, EPOCH_MS);
+    /* The cap only keeps the multiplication from overflowing. */
+    return REVISIONS_PER_MS * min_u64(elapsed_ms, JUMP_REVISION_MAX);
 }
 
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 {
-    /* The new cluster must not reuse a revision of the old one.  So it starts at
-     * revision_clock(now), a number that grows faster than any cluster writes.
-     *
-     * The old cluster may have been ahead of that number, for example after a restore with
-     * --min-revision.  If its last known revision was 900 when revision_clock was 700, `lead` is
-     * 200, and the new cluster starts 200 ahead too. */
-    uint64_t then = revision_clock(jump->latest.time_ms);
-    uint64_t lead = saturating_sub(jump->latest.revision, then);
+    /* The old cluster's revision may have been ahead of revision_clock, for example after a restore
+     * with --min-revision.  The new cluster must start equally far ahead, or it could repeat
+     * revisions that the old one has issued. */
+    uint64_t clock_when_saved = revision_clock(jump->latest.time_ms);
+    uint64_t lead = saturating_sub(jump->latest.revision, clock_when_saved);
     uint64_t target = revision_clock(jump->now_ms) + lead + 1;
     bool is_behind = jump->now_ms < jump->latest.time_ms || jump->now_ms < EPOCH_MS;
     if (is_behind)
@@ -102,9 +98,9 @@ enum err jump_load(struct statemachine *sm)
 
 /* ---- restoring */
 
-/* Marks the latest revision as unfinished again.  mvcc_undo works only on an unfinished revision,
- * whose changes it rolls back one by one. */
-static enum err reopen_revision(struct mvcc *mvcc)
+/* Makes the latest committed revision uncommitted again, so that mvcc_undo can roll back its
+ * changes. */
+static enum err uncommit_revision(struct mvcc *mvcc)
 {
     struct change_row last;
     enum err err = mvcc_latest_change(mvcc, &last);
@@ -115,22 +111,19 @@ static enum err reopen_revision(struct mvcc *mvcc)
     return OK;
 }
 
-/* Does one step of rolling the state back to an earlier revision.  The steps come in this order:
- *
- *   1. Undo the changes of a partly applied log entry, if there is one.
- *   2. Remove the unused leases.  A key with a time to live has a lease of its own, which
- *      becomes unused when the key is deleted.  This must come after step 1, because undoing
- *      a delete needs the key's lease again.
- *   3. Mark the latest revision as unfinished, and undo its changes.  Repeat for each revision. */
+/* Does one step of rolling the state back to an earlier revision. */
 static enum err step_back(struct statemachine *sm, uint64_t *work)
 {
     struct mvcc *mvcc = &sm->mvcc;
+    lease_undo_fn *undo_lease = sm->is_undoing_commits ? leases_undo_past_move : leases_undo_move;
     if (mvcc->unfinished_changes > 0)
-        return mvcc_undo(mvcc, sm->reopened ? leases_undo_past_move : leases_undo_move, sm, work);
+        return mvcc_undo(mvcc, undo_lease, sm, work);
+    /* Leases that have lost their key may be removed only after the undo above, because undoing a
+     * delete attaches the key to its lease again. */
     if (leases_have_unused(sm))
         return leases_remove_unused(sm, 0, work);
-    sm->reopened = true;
-    return reopen_revision(mvcc);
+    sm->is_undoing_commits = true;
+    return uncommit_revision(mvcc);
 }
 
 enum err statemachine_restore(struct statemachine *sm, const struct restore_point *point,
@@ -151,12 +144,10 @@ enum err statemachine_restore(struct statemachine *sm, const struct restore_poin
     *done = *done && err == OK;
     if (!*done)
         return err;
-    /* The data is now rolled back to `point->revision`.  But clients have already seen the later
-     * revision numbers, so those must not be reused.  Raise the revision counter to its value from
-     * before the rollback.  When the restored cluster applies its first entry, jump_apply raises
-     * the counter further from there. */
     if (point->revision < point->latest.revision) {
         idempotency_drop_after(sm, point->revision);
+        /* Clients have already seen the revisions that were rolled back, up to `latest.revision`.
+         * Skip those numbers, so that they are never reused. */
         mvcc_jump(mvcc, point->latest.revision, point->latest.time_ms);
     }
     tables_put_number(&mvcc->tables, AWAITED_ROW, point->min_revision);

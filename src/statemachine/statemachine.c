@@ -44,14 +44,11 @@ static const char *const divergence_names[] = {
     [DIVERGENCE_UNDECIDED] = "undecided ", [DIVERGENCE_CONFIRMED] = "differs "
 };
 
-/* The `meta` rows "keys" and "digest" hold the key count and the checksum of the state as of the
- * last fully applied entry.
- *
- * A flush may happen in the middle of an entry.  The tables on disk then hold some of that entry's
- * changes, and no longer match these two rows.  Such a flush writes three more rows, named
- * "unfinished_...".  They hold the number of changes that the entry has made so far, and the key
- * count and the checksum of the tables on disk. */
+/* The `meta` rows that hold the key count and the checksum of the state, as of the last fully
+ * applied entry. */
 static const char KEYS_ROW[] = "keys", DIGEST_ROW[] = "digest";
+/* This row exists only if the last flush happened in the middle of an entry.  It holds the number
+ * of changes that the entry had made by then. */
 static const char CHANGES_ROW[] = "unfinished_changes";
 /* This row is absent until a client has reported a verified backup. */
 static const char BACKUP_ROW[] = "last_backup_ms";
@@ -91,12 +88,12 @@ static uint64_t *number_at(struct statemachine *sm, unsigned i)
     return (void *)((char *)sm + NUMBERS[i].offset);
 }
 
-/* Reads the state's digest from the `meta` row `name`, and sets *sum to the sum of the checksums of
- * the state's rows.  A digest is that sum plus a hash of the revision, the compaction revision and
- * the key count `keys`.  So the function subtracts that hash. */
+/* Recovers the sum of all row checksums from the digest that is stored in the `meta` row `name`.
+ * `keys` is the key count that went into that digest. */
 static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys, uint64_t *sum)
 {
     enum err err = tables_get_id(&sm->mvcc.tables, name, sum);
+    /* state_digest(sum, ...) equals sum + state_digest(0, ...), so subtracting recovers the sum. */
     *sum -= state_digest(0, sm->mvcc.revision, sm->mvcc.compacted, keys);
     return err;
 }
@@ -236,6 +233,22 @@ static void put_meta(struct statemachine *sm)
 
 /* ---- loading and freeing */
 
+/* Replaces the `meta_digest` that was read from disk with one computed from the loaded counters and
+ * configuration.  A value that was loaded wrongly then shows up when nodes compare digests. */
+static void recompute_meta_digest(struct statemachine *sm)
+{
+    /* After a flush in the middle of a log entry, the counters include part of that entry.  The
+     * digest must cover only complete entries, so keep the stored one. */
+    if (sm->mvcc.unfinished_changes > 0)
+        return;
+    /* A restore removes the cluster configuration, which the digest covers.  Keep the stored
+     * digest, so that the restored state can still be checked against the backup. */
+    bool is_restored = sm->configuration_index == 0 && sm->applied != 0;
+    if (is_restored)
+        return;
+    sm->meta_digest = meta_digest_of(sm);
+}
+
 enum err statemachine_new(struct state_store *store, struct statemachine **out)
 {
     enum err (*const loaders[])(struct statemachine *) = {
@@ -255,16 +268,7 @@ enum err statemachine_new(struct state_store *store, struct statemachine **out)
         err = loaders[i](sm);
     sm->durable_charges = charges_now(sm);
     tables_end_read(&sm->mvcc.tables);
-    /* `sm->meta_digest` is the checksum of the counters and the configuration.  So far it is only
-     * the number that was stored on disk.  Recompute it, so that the digest reflects the values
-     * that this node has really loaded.  Keep the stored number in two cases:
-     *   - The state was flushed in the middle of a log entry (`unfinished_changes`).  The counters
-     *     include part of that entry, but the checksum must cover only complete entries.
-     *   - The state was just restored from a backup (`is_restored`).  The restore has removed the
-     *     configuration, but the digest must still equal the backup's. */
-    bool is_restored = sm->configuration_index == 0 && sm->applied != 0;
-    if (sm->mvcc.unfinished_changes == 0 && !is_restored)
-        sm->meta_digest = meta_digest_of(sm);
+    recompute_meta_digest(sm);
     if (err != OK) {
         statemachine_free(sm);
         sm = NULL;
@@ -386,10 +390,8 @@ bool statemachine_has_unflushed(const struct statemachine *sm)
 
 bool statemachine_needs_flush_now(const struct statemachine *sm)
 {
-    /* Reads waste time skipping the deleted keys in the write buffer.  That time does not count
-     * against a transaction's limit (PROGRAM_READ_MAX), so it could grow without bound.  A flush
-     * removes the deleted keys, so ask for one when the wasted time exceeds a tenth of that
-     * limit. */
+    /* Tombstones in the write buffer slow down reads, and a flush removes them.  So ask for a flush
+     * once reads have spent about 50 ms on stepping over tombstones. */
     enum { TOMBSTONE_SCAN_WORK_MAX = PROGRAM_READ_MAX / 10 };
     return sm->divergence_unsaved || sm->urgent ||
            sm->mvcc.tombstone_scan_work > TOMBSTONE_SCAN_WORK_MAX;

@@ -43,8 +43,8 @@
  *     (enum write_cost), which may return more. */
 enum { INLINE_BYTES_MAX = 64 * 1024 };
 
-/* Returns how many bytes a log entry of the class `cost` may return, or 0 if that class sets no
- * limit.  An entry that must return more needs a more expensive class. */
+/* Returns the size limit for the data that the gets and lists of one log entry return, given how
+ * expensive the entry is declared to be.  A result of 0 means no limit. */
 static inline size_t returned_bytes_max(enum write_cost cost)
 {
     if (cost == NOT_EXPENSIVE)
@@ -78,15 +78,14 @@ struct import_state {
     uint64_t session;
     /* The cluster id of the etcd cluster that is being copied. */
     uint64_t source;
-    /* The sum of import_digest over all keys.  The import tool compares it with the same sum over
-     * etcd's keys. */
+    /* A checksum of all keys and their values.  To verify the import, the import tool computes the
+     * same checksum from etcd. */
     uint64_t digest;
-    /* An import loads etcd's keys in bulk, without their history.  This is the revision of the
-     * latest such load.  Watches must not report the loaded keys as changes of that revision. */
+    /* The revision at which the import last copied etcd's keys in bulk.  Watches must not read this
+     * revision: its history holds the copied keys, not the changes that etcd really made in it. */
     uint64_t loaded_revision;
-    /* An import may add changes to old revisions.  Each such change needs a sub-revision
-     * (kv_position.sub) that is still unused in its revision.  All imports take these numbers from
-     * this one counter: the next sub-revision is IMPORT_SUB_FIRST + `subs_used`. */
+    /* An imported key keeps its revision from etcd, and needs a unique position within that
+     * revision (kv_position.sub).  The next key gets IMPORT_SUB_FIRST + `subs_used`. */
     uint64_t subs_used;
     /* True if the imported keys exactly match those that etcd had at this state's current
      * revision. */
@@ -111,9 +110,9 @@ struct statemachine {
      * nodes compare their states.  It is 0 until a log entry has set the configuration. */
     uint64_t configuration_checksum;
     bool has_first;
-    struct configuration first;
-    /* The smallest number of voters in any applied configuration, or 0 if no configuration had
-     * fewer voters than `first`. */
+    struct configuration first; /* The cluster's first configuration.  Valid if `has_first`. */
+    /* Stays 0 until the cluster has fewer voters than in its first configuration.  From then on, it
+     * holds the smallest number of voters that the cluster has had. */
     uint32_t fewest_voters;
     uint64_t timeline;
     uint32_t n_removed;
@@ -123,14 +122,14 @@ struct statemachine {
      * the old cluster.  While that jump is pending (`awaits_jump`), this field holds the operator's
      * lower bound for the new revision (--min-revision), or 0 if there is none. */
     uint64_t jump_min_revision;
-    /* During a restore, the time to live for keys whose lease is no longer known (struct
-     * restore_point).  Always 0 in a running node. */
+    /* The time to live for a restored key whose original lease no longer exists (--unknown-ttl), or
+     * 0 for the default.  Only the offline restore tool sets it. */
     uint64_t unknown_ttl_ms;
     uint64_t last_backup_ms;
     struct import_state import;
     uint64_t charge_limit, quota;
-    /* A checksum of the replicated values that are kept in fields instead of in tables
-     * (meta_digest_of), as of the last completely applied entry. */
+    /* The result of meta_digest_of after the last completely applied entry: a checksum of `quota`
+     * and other values that must be equal on all nodes. */
     uint64_t meta_digest;
 
     /* ---- fields that are local to this node, so no command's result may depend on them */
@@ -142,39 +141,44 @@ struct statemachine {
      * deleted.  The flush in progress is writing `sealed_swept`.  The last completed flush wrote
      * `durable_swept`. */
     uint64_t sealed_swept, durable_swept;
-    /* A write's charge is the most bytes that it can add to the state's file.  `sealed_charges` has
-     * the totals of all charges as of the flush in progress, and `durable_charges` as of the last
-     * completed flush. */
+    /* Two earlier values of the counters that bound the growth of the state's file
+     * (statemachine_charges.h).  `sealed_charges` belongs to the flush in progress, and
+     * `durable_charges` to the last completed flush. */
     struct charges sealed_charges, durable_charges;
     struct state_job job;
-    /* The node's security settings, as bits of enum recorded_protection: one bit for the
-     * authentication of clients, and one for TLS between peers.  `protections` holds the current
-     * bits, and `stored_protections` the bits that were last written to the store. */
-    uint64_t protections, stored_protections;
+    /* This node's security settings: a bit mask of PROTECTED_BY_AUTH and PROTECTED_BY_PEER_TLS. */
+    uint64_t protections;
+    uint64_t
+        stored_protections; /* The value of `protections` that was last written to the store. */
     enum state_divergence divergence;
-    /* The log index at which the checksums of the nodes' states were found to differ. */
+    /* The log index at which the nodes' states were found to differ.  Meaningless while
+     * `divergence` is DIVERGENCE_NONE. */
     raft_index divergence_index;
     bool divergence_unsaved;
     /* True after applying has failed, perhaps in the middle of an entry.  The state in memory may
      * then be inconsistent, so it is never flushed again. */
     bool failed;
-    bool urgent;   /* True if the write buffer has a change that should be flushed without delay. */
-    bool reopened; /* True once a restore has begun to roll back finished revisions. */
+    bool urgent; /* True if the write buffer has a change that should be flushed without delay. */
+    /* True once the restore tool has begun to roll the state back to an earlier revision.  Undoing
+     * a change may then have to recreate a lease that no longer exists. */
+    bool is_undoing_commits;
 
     /* ---- fields for the log entry that is being applied */
 
     raft_term term;
-    /* The lease clock at the time when the entry was proposed (statemachine_lease_clock). */
+    /* The lease clock at this entry: a running total of elapsed time, by which leases expire.  It
+     * is the same on all nodes. */
     uint64_t entry_clock_ms;
-    /* The part of `entry_clock_ms` that was spent on elections (statemachine_election_ms). */
+    /* The total duration of all leader elections that `entry_clock_ms` includes.  Clients cannot
+     * send keepalives during an election, so this time does not count against their leases. */
     uint64_t entry_election_ms;
     struct program_run *run;
     /* These four fields keep the values that mvcc.keys, mvcc.tables.sum, mvcc.charged and
      * mvcc.data_bytes had before the entry began. */
     uint64_t applied_keys, applied_sum;
     uint64_t applied_charged, applied_data_bytes;
-    /* If the entry was refused for lack of disk space, this is a lower bound on the bytes that it
-     * needs. */
+    /* A lower bound on the space that the entry needs in the state file.  0 unless the entry was
+     * refused for lack of disk space. */
     uint64_t needed_bytes;
     /* A copy of the command's idempotency fields.  The slices in it point into the log entry. */
     struct idempotency idempotency;
@@ -184,9 +188,8 @@ struct statemachine {
      * because the slices in `results` point into the stored result. */
     struct blob *replayed;
     struct kv_op ops[PROGRAM_OPS_MAX];
-    /* The buffer for the results of the current entry, unless the entry runs a transaction.  A
-     * running transaction keeps its results in `run`.  Results that were stored for retries are
-     * always decoded into this buffer, even those of a transaction. */
+    /* Scratch space for the per-operation results of a command, for example when a retry is
+     * answered by decoding the stored result of the first attempt. */
     struct kv_result results[PROGRAM_OPS_MAX];
 };
 

@@ -36,24 +36,20 @@ struct check {
     struct statemachine *sm;
     enum state_table table;
     uint64_t sum, keys, data_bytes, prepaid;
-    /* A running total of the sizes of the changes in the history, up to the row being checked.
-     * Each change also stores this total, in its own field `offset`.  If the two numbers differ, a
-     * change is missing. */
-    uint64_t offset;
+    /* The `offset` that the next change in the history must have: the total size of all changes
+     * before it.  A mismatch means that a change is missing. */
+    uint64_t expected_offset;
     uint64_t time_ms; /* The time of the previous change.  The next change must not be older. */
-    /* Exactly one link should point to each change: either from the next change of the same key,
-     * or, for the key's latest change, from the key's row in the index of keys.  This sum adds the
-     * checksum of every change, and subtracts the checksum of every link's target.  So it must end
-     * at 0. */
-    uint64_t links;
-    /* The sum of the checksums of the rows that TABLE_VERSIONS should have, minus the sum for the
-     * rows that it really has.  It ends at 0 if the table is correct. */
-    uint64_t shortcuts;
+    /* The sum of the checksums of all changes, minus the checksum of the target of each link.  A
+     * key's row links to the key's latest change, and each change links to the one before.  So an
+     * intact history has exactly one link to each change, and the balance ends at 0. */
+    uint64_t link_balance;
+    /* The checksums of the rows that TABLE_VERSIONS should have according to the history, minus the
+     * checksums of the rows that it really has.  The balance must end at 0. */
+    uint64_t versions_balance;
+    /* Verifies TABLE_LEASE_KEYS in the same way. */
+    uint64_t lease_keys_balance;
     uint64_t leased_keys;
-    /* Checks TABLE_LEASE_KEYS.  The checksum of each row that the table should have is added, and
-     * the checksum of each row that it really has is subtracted.  So the sum must end at 0, once
-     * the rows of orphaned leases are added too (leases_verify). */
-    uint64_t bindings;
 };
 
 bool statemachine_row_decodes(enum state_table table, struct slice key, struct slice row)
@@ -77,7 +73,7 @@ static enum err expect_binding(struct check *check, uint64_t lease, struct slice
     unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
     big_endian_put(buf, lease, LEASE_ID_SIZE);
     slice_copy(buf + LEASE_ID_SIZE, key);
-    check->bindings +=
+    check->lease_keys_balance +=
         row_checksum(TABLE_LEASE_KEYS, slice_of(buf, LEASE_ID_SIZE + key.size), slice_text(""));
     check->leased_keys++;
     struct lease found;
@@ -85,18 +81,17 @@ static enum err expect_binding(struct check *check, uint64_t lease, struct slice
     return err == ERR_NO_LEASE || (err == OK && found.n_keys == 0) ? ERR_CORRUPT : err;
 }
 
-/* Returns the checksum that identifies the put or delete of `key` at `at` in the history.  The
- * caller adds it to check->links when it reads that change, and subtracts it when it reads a link
- * to the change.  If each change has exactly one link, the sum ends at 0.
- *
- * Returns 0 for a delete at or before the compacted revision `mvcc.horizon`.  Compaction may have
- * removed such a delete but left the link to it, which is harmless and must not affect the sum. */
-static uint64_t target_checksum(const struct check *check, struct slice key, struct kv_position at,
+/* Returns a checksum that identifies one change in the history: the put or delete of `key` at the
+ * position `at`. */
+static uint64_t change_checksum(const struct check *check, struct slice key, struct kv_position at,
                                 bool is_put)
 {
     unsigned char buf[POSITION_SIZE];
-    bool counts = is_put || at.revision > check->sm->mvcc.horizon;
-    return counts ? row_checksum(is_put, position_encode(at, buf), key) : 0;
+    /* The checksums of the stored changes must add up to those of the changes that other rows link
+     * to.  But compaction may remove a delete while a later put of the key still links to it.  So
+     * leave compacted deletes out of both sums. */
+    bool is_compacted_delete = !is_put && at.revision <= check->sm->mvcc.horizon;
+    return is_compacted_delete ? 0 : row_checksum(is_put, position_encode(at, buf), key);
 }
 
 static enum err check_key(struct check *check, struct slice key, struct slice bytes)
@@ -112,7 +107,7 @@ static enum err check_key(struct check *check, struct slice key, struct slice by
     if (err != OK)
         return err;
     check->data_bytes += key_data_bytes(key.size, &row);
-    check->links -= target_checksum(check, key, row.at, true);
+    check->link_balance -= change_checksum(check, key, row.at, true);
     check->prepaid += delete_charge(key.size);
     err = mvcc_read_change(&check->sm->mvcc, row.at, key, &change, &work);
     if (err != OK)
@@ -132,7 +127,7 @@ static enum err check_replicated(void *arg, struct slice key, struct slice row)
     uint64_t sum = row_checksum(check->table, key, row);
     check->sum += sum;
     if (check->table == TABLE_LEASE_KEYS)
-        check->bindings -= sum;
+        check->lease_keys_balance -= sum;
     return check->table == TABLE_KEYS ? check_key(check, key, row) : OK;
 }
 
@@ -142,14 +137,14 @@ static enum err check_deleted(void *arg, struct slice key, struct slice row)
     struct kv_position at;
     if (!position_decode(row, &at))
         return ERR_CORRUPT;
-    check->links -= target_checksum(check, key, at, false);
+    check->link_balance -= change_checksum(check, key, at, false);
     enum err err = tables_get(&check->sm->mvcc.tables, TABLE_KEYS, key, &row);
     if (err == OK) /* A key must not be listed both as deleted and as existing. */
         return ERR_CORRUPT;
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-static enum err check_shortcut(void *arg, struct slice key, struct slice row)
+static enum err check_version_row(void *arg, struct slice key, struct slice row)
 {
     struct check *check = arg;
     (void)row;
@@ -157,36 +152,36 @@ static enum err check_shortcut(void *arg, struct slice key, struct slice row)
         return ERR_CORRUPT;
     uint64_t revision =
         big_endian_get((const unsigned char *)key.data + key.size - POSITION_SIZE, 8);
-    check->shortcuts -= revision > check->sm->mvcc.horizon ? checksum(0, key) : 0;
+    check->versions_balance -= revision > check->sm->mvcc.horizon ? checksum(0, key) : 0;
     return OK;
 }
 
-/* The changes of a key form a chain: the key's index row links to the latest change, and each
- * change links to the one before.  Exactly one link must point to each change.  To verify that, we
- * add a checksum to `check->links` for each change, and subtract the same checksum for each link to
- * that change.  The sum must end at 0.
- *
- * This function adds for `change` itself, and subtracts for its link to the previous change.  If
- * `change` is at or before the revision `mvcc->horizon`, compaction may have deleted the previous
- * change.  A link to a change that compaction has deleted is not counted. */
+/* Adds the checksum of `change` to `link_balance`, and subtracts that of the key's previous change,
+ * to which `change` links.  In an intact history, all these checksums cancel out.  Returns
+ * ERR_CORRUPT if the version number of `change` contradicts its link. */
 static enum err check_link(struct check *check, const struct change_row *change)
 {
     unsigned char buf[VERSION_KEY_MAX];
     struct mvcc *mvcc = &check->sm->mvcc;
-    uint64_t link = target_checksum(check, change->key, change->previous, change->replaces);
+    uint64_t previous_checksum =
+        change_checksum(check, change->key, change->previous, change->replaces);
     struct slice row;
-    check->links += target_checksum(check, change->key, change->at, change->version != 0);
+    check->link_balance += change_checksum(check, change->key, change->at, change->version != 0);
     if (change->at.revision > mvcc->horizon) {
-        check->links -= link;
+        check->link_balance -= previous_checksum;
         if (change_row_is_indexed(change))
-            check->shortcuts += checksum(0, version_key(change->key, change->at, buf));
+            check->versions_balance += checksum(0, version_key(change->key, change->at, buf));
         return change->replaces == (change->version != 1) ? OK : ERR_CORRUPT;
     }
+    /* `change` is in the compacted part of the history.  Its link does not count if it leads to no
+     * put, or to a put that compaction has certainly removed. */
     if (!change->replaces || change->at.revision < mvcc->swept)
         return OK;
+    /* Compaction may or may not have removed the previous put.  Count the link only if that put is
+     * still stored, because only stored changes are added to `link_balance`. */
     enum err err =
         tables_get(&mvcc->tables, TABLE_REVISIONS, position_encode(change->previous, buf), &row);
-    check->links -= err == OK ? link : 0;
+    check->link_balance -= err == OK ? previous_checksum : 0;
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
@@ -201,9 +196,9 @@ static enum err check_change(void *arg, struct slice key, struct slice row)
     if (!change_row_decode(key, row, &change) || !kv_position_before(change.at, mvcc_end(mvcc)))
         return ERR_CORRUPT;
     if (change.at.revision > mvcc->compacted) {
-        if (change.offset != check->offset || change.time_ms < check->time_ms)
+        if (change.offset != check->expected_offset || change.time_ms < check->time_ms)
             return ERR_CORRUPT;
-        check->offset += change_row_weight(&change);
+        check->expected_offset += change_row_weight(&change);
         check->time_ms = change.time_ms;
     }
     return check_link(check, &change);
@@ -212,7 +207,7 @@ static enum err check_change(void *arg, struct slice key, struct slice row)
 enum err statemachine_verify(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
-    struct check check = { .sm = sm, .offset = mvcc->compacted_offset };
+    struct check check = { .sm = sm, .expected_offset = mvcc->compacted_offset };
     uint64_t orphaned_bindings = 0;
     enum err err = OK;
     auth_store_save_clock(sm);
@@ -222,7 +217,7 @@ enum err statemachine_verify(struct statemachine *sm)
     if (err == OK)
         err = tables_for_each(&mvcc->tables, TABLE_DELETED, check_deleted, &check);
     if (err == OK)
-        err = tables_for_each(&mvcc->tables, TABLE_VERSIONS, check_shortcut, &check);
+        err = tables_for_each(&mvcc->tables, TABLE_VERSIONS, check_version_row, &check);
     if (err == OK)
         err = tables_for_each(&mvcc->tables, TABLE_REVISIONS, check_change, &check);
     if (err == OK)
@@ -232,9 +227,12 @@ enum err statemachine_verify(struct statemachine *sm)
     statemachine_count_leases(sm, &leased_keys);
     bool totals_agree = check.sum == mvcc->tables.sum && check.keys == mvcc->keys &&
                         check.data_bytes == mvcc->data_bytes && check.prepaid == mvcc->prepaid;
-    bool leases_agree = check.bindings + orphaned_bindings == 0 && check.leased_keys == leased_keys;
-    bool history_is_intact =
-        check.offset == mvcc->offset && check.links == 0 && check.shortcuts == 0;
+    /* An expired key may be deleted before its row in TABLE_LEASE_KEYS is.  `orphaned_bindings`
+     * accounts for those leftover rows. */
+    bool leases_agree =
+        check.lease_keys_balance + orphaned_bindings == 0 && check.leased_keys == leased_keys;
+    bool history_is_intact = check.expected_offset == mvcc->offset && check.link_balance == 0 &&
+                             check.versions_balance == 0;
     if (err != OK)
         return err;
     return totals_agree && leases_agree && history_is_intact ? OK : ERR_CORRUPT;

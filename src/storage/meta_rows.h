@@ -18,11 +18,10 @@
 #define META_RECOVERED_AT "recovered at "
 #define META_RECOVERED_FROM " from cluster "
 
-/* This `meta` row exists only after a restore or a recovery.  It holds the id of the cluster that
- * the data first came from, before any restore or recovery.
- *
- * The row is stored twice.  The log's copy also holds the time of the restore or recovery.  The
- * state's copy carries the id into backups. */
+/* After a restore or a recovery, this row holds the id of the cluster that the data first came
+ * from.  It exists in two `meta` tables:
+ *   - in the log's, where it also holds the time of the restore or recovery;
+ *   - in the state's, so that backups of the state include the id. */
 #define META_LINEAGE "lineage"
 
 /* This row exists only in the log of a witness, a member that votes but stores no data. */

@@ -15,7 +15,7 @@ enum { VALUE_CHECKSUM_SIZE = 8, META_CHECKSUM_SIZE = 18 };
 /* Returns the size of the checksum that follows each value in `table`. */
 size_t value_overhead(enum state_table table);
 
-/* Writes only the checksum of a row to `out`, which has value_overhead(table) bytes. */
+/* Computes a row's checksum into `out`, which has value_overhead(table) bytes. */
 void value_checksum(enum state_table table, struct slice key, struct slice content,
                     unsigned char *out);
 

@@ -40,9 +40,9 @@ static void write_some(struct writer *writer, struct job_list *jobs)
     writer->work(writer->arg, jobs, &done);
     bool lacks_space = STAILQ_EMPTY(&done);
     if (lacks_space && job_queue_wait(&writer->submitted, QUEUE_CLOSED, RETRY_US, jobs) != 0) {
-        /* The writer is closing, so give up on the jobs that lack space.  They go on `done`
-         * although they were not written.  The event loop cannot mistake them for finished jobs: it
-         * is blocked in writer_close, which returns all remaining jobs, written or not. */
+        /* The writer is closing, so give up on the jobs that lack space, and put them on `done`
+         * unwritten.  That is safe: only writer_close will collect them, and its caller must not
+         * assume that the jobs it gets back were written. */
         STAILQ_CONCAT(&done, jobs);
     }
     job_queue_add_all(&writer->completed, &done);
@@ -118,10 +118,9 @@ void writer_close(struct writer *writer, struct job_list *left)
     writer_free(writer);
 }
 
-/* The long scans of the state on this thread stop when `*cancelled` becomes true.  With NULL, they
- * cannot be cancelled.  The pointer is thread-local, so that a scan need not pass it through every
- * call. */
-
+/* Points to the flag that cancels the current thread's long scans of the state.  The pointer is
+ * NULL if they cannot be cancelled.  It is thread-local, so that a scan need not pass it through
+ * every call. */
 static _Thread_local const atomic_bool *cancelled;
 
 void cancel_on(const atomic_bool *flag)

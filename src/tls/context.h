@@ -19,7 +19,6 @@ bool tls_reject(char *why, const char *begin, const char *path);
  * failure, returns NULL with the reason in `why`. */
 SSL_CTX *context_new(const struct tls_files *files, bool server, char *why);
 
-/* Returns true if a file is configured, that is, if `path` is neither NULL nor empty. */
 static inline bool path_is_set(const char *path)
 {
     return path != NULL && path[0] != '\0';

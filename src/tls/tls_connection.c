@@ -67,10 +67,9 @@ struct bufferevent *tls_accept(struct tls *tls, struct event_base *base)
 {
     SSL *ssl = new_connection(tls, true);
     SSL_set_accept_state(ssl);
-    /* A TLS key update costs the server as much as a request.  By default, SSL_read keeps
-     * processing such records until it finds application data, so a client that sends many of them
-     * could hold up the event loop.  Make SSL_read return after each record that has no application
-     * data. */
+    /* Make SSL_read return after each TLS record that has no application data.  By default it goes
+     * on to the next record.  A client could then hold up the event loop with a flood of KeyUpdate
+     * records, each of which costs as much as a request. */
     SSL_clear_mode(ssl, SSL_MODE_AUTO_RETRY);
     /* Tell libevent that the connection is already open, so that libevent leaves the handshake to
      * tls_read. */

@@ -26,9 +26,12 @@ struct tls {
     SSL_CTX *server, *client;
     _Atomic int64_t expires;
     atomic_uint generation;
-    /* The metadata of the TLS files: `loaded` as of the last attempt to load them, and `seen` as of
-     * the last call of tls_reload.  Only tls_reload uses these fields. */
-    struct stamps loaded, seen;
+    /* The files' sizes, mtimes and so on at the last attempt to load them.  tls_reload compares
+     * against these to detect a change. */
+    struct stamps loaded;
+    /* What the previous call of tls_reload saw.  Changed files are loaded once two calls in a row
+     * see the same stamps, because the files may still be being written. */
+    struct stamps seen;
 };
 
 #endif

@@ -1,7 +1,8 @@
 /* backup_chain.c - the files of log entries that continue a full backup.
  *
- * The writer flushes each block before it writes the next.  So a crash can damage only the last
- * block of the open file, and the reader ignores such a block.  Any other damage is a fault. */
+ * The writer appends blocks of entries to the newest file, and flushes each block before it writes
+ * the next.  So a crash can damage only the last block of that file, and the reader ignores such a
+ * block.  Any other damage is reported as an error. */
 #include <holdfast/backup_chain.h>
 
 #include <holdfast/arithmetic.h>
@@ -25,13 +26,13 @@
 
 /* ---- listing the files */
 
-/* Sorts files by the index of their first log entry.  At the same index, FIRST-LAST.entries comes
- * before FIRST.open, whose `last` is 0. */
+/* Sorts files by the index of their first log entry. */
 static int compare_files(const void *one, const void *other)
 {
     const struct chain_file *a = one, *b = other;
     if (a->first != b->first)
         return a->first < b->first ? -1 : 1;
+    /* Put a finished file before an unfinished one, whose `last` is 0. */
     return (a->last < b->last) - (a->last > b->last);
 }
 
@@ -60,7 +61,7 @@ static int list_files(const char *path, struct chain_file **out, size_t *n)
 /* ---- reading */
 
 struct chain_reader {
-    char path[SUMS_PATH_MAX]; /* The folder with the files. */
+    char path[SUMS_PATH_MAX]; /* The folder that holds the files of log entries. */
     const struct backup_position *backup;
     chain_block_fn *fn;
     void *arg;
@@ -121,9 +122,8 @@ static void extend(struct chain_reader *reader, const struct entry_block *block,
         extent->begin_ms = max_u64(extent->begin_ms, block->time_ms);
     }
     while (entry_block_next(&rest, &entry)) {
-        /* `begin_ms`, the earliest time that can be restored, must not be before the last log entry
-         * in the full backup.  It starts as the time of the backup's last revision, which can be
-         * too early: an entry that changes only a role or a lease creates no revision. */
+        /* A restore cannot undo entries that the full backup includes.  So the earliest time that
+         * can be restored, `begin_ms`, is at least the time of the backup's last entry. */
         if (entry.index == reader->backup->index)
             extent->begin_ms = max_u64(extent->begin_ms, entry.time_ms);
         extent->end_ms = entry.time_ms;
@@ -178,7 +178,7 @@ static void read_blocks(struct chain_reader *reader, const struct chain_file *fi
     }
     if (!reader->is_stopped && file->last != 0 && extent->end.index != file->last)
         fail(reader, file->name, "is cut off: it ends with entry %" PRIu64, extent->end.index);
-    extent->open_first = file->last == 0 ? file->first : 0;
+    extent->open_file_first_index = file->last == 0 ? file->first : 0;
     extent->open_bytes = file->last == 0 ? bytes.size - rest.size : 0;
     extent->torn_bytes = file->last == 0 ? rest.size : 0;
 }
@@ -193,15 +193,16 @@ static raft_index read_files(struct chain_reader *reader, const struct chain_fil
     struct log_place *end = &reader->extent->end;
     for (size_t i = 0; i < n && !reader->is_stopped; i++) {
         const struct chain_file *file = &files[i];
-        /* The writer appends to FIRST.open, and later renames that file to FIRST-LAST.entries.  If
-         * the folder was copied both before and after the renaming, the copy can have both files.
-         * Skip the .open file then.  It has `last` == 0, and sorts right after the renamed file. */
-        bool is_outdated = file->last == 0 && i > 0 && files[i - 1].first == file->first;
+        /* A finished file is renamed, say from 100.open to 100-199.entries.  If the folder is
+         * mirrored by a tool that never deletes, the mirror has both files.  Skip the .open file,
+         * which sorts second. */
+        bool is_open_file = file->last == 0;
+        bool is_outdated = is_open_file && i > 0 && files[i - 1].first == file->first;
         if (file->first < from || is_outdated)
             continue;
-        /* The first file may begin with entries that the full backup already includes.  Move the
-         * expected start back, so that this overlap is accepted. */
-        if (reader->extent->blocks == 0)
+        bool is_first_file = reader->extent->blocks == 0;
+        /* The first file may begin with entries that the full backup already includes. */
+        if (is_first_file)
             end->index = min_u64(end->index, file->first - 1);
         if (file->first > end->index + 1) {
             fail(reader, chain_file_of(end->index + 1, file->first - 1).name,
@@ -210,7 +211,7 @@ static raft_index read_files(struct chain_reader *reader, const struct chain_fil
         }
         struct blob *bytes = NULL;
         int code = load_file(reader->path, file->name, &bytes);
-        if (code == ENOENT && file->last == 0 && file->first != from)
+        if (code == ENOENT && is_open_file && file->first != from)
             return file->first;
         if (code != 0)
             fail(reader, file->name, "cannot be read: %s", strerror(code));
@@ -277,7 +278,8 @@ int chain_writer_open(struct chain_writer *writer, const char *folder, const cha
     *writer = (struct chain_writer){
         .folder_fd = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
         .fd = -1,
-        .first = extent->open_first != 0 ? extent->open_first : extent->end.index + 1,
+        .first = extent->open_file_first_index != 0 ? extent->open_file_first_index
+                                                    : extent->end.index + 1,
         .last = extent->end.index,
         .file_bytes = extent->open_bytes,
         .bytes = extent->bytes,

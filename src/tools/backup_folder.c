@@ -121,15 +121,15 @@ static bool has_entries(const char *folder, const char *name)
     return is_found;
 }
 
-/* Fills *out, and returns true if the directory entry `entry` should be listed as a backup.  A
- * backup can have two directory entries: the file with the full backup, and a folder with later log
- * entries.  To avoid listing the backup twice, the folder counts only if the file is lost. */
+/* Fills *out, and returns true if `entry` should be listed as a backup. */
 static bool describe(const char *folder, const struct dirent *entry, struct stored_backup *out)
 {
     char path[SUMS_PATH_MAX];
     *out = (struct stored_backup){ 0 };
     name_of(entry, out->name);
     bool has_file = find_file(path, folder, out->name, "");
+    /* A backup consists of a file and, optionally, a folder of log entries.  To list the backup
+     * only once, count the folder only if the file is lost. */
     if (is_entries_folder(entry) &&
         (has_file || find_file(path, folder, out->name, UNFINISHED_MARKER)))
         return false;
@@ -212,7 +212,7 @@ int backup_folder_remove_entries(const char *folder, const char *name)
     free(entries);
     if (code == 0)
         code = remove_file(folder, name, UNFINISHED_MARKER);
-    /* If the folder is not empty, it has files of the user, which stay. */
+    /* ENOTEMPTY is not an error: the user has put other files into the folder, and we keep them. */
     return code == 0 && rmdir(path) != 0 && errno != ENOTEMPTY ? errno : code;
 }
 

@@ -46,13 +46,11 @@ struct replay {
     struct statemachine *sm;
     enum err err;
     bool reached_target; /* True once the replay has reached the point given by --at. */
-    /* After each block of log entries, the replay compares its state's digest (checksum) with the
-     * one that the cluster stored in the block.  `last_match` is the last revision at which the two
-     * were equal.  `digest_differs` is the result of the latest comparison.
-     *
-     * A mismatch that is followed by a match is ignored.  A wrong replay would never match again,
-     * so the stored digest must have come from a damaged node. */
+    /* The backup records digests (checksums) of the cluster's state, and the replay compares its
+     * own state with each.  `last_match` is the revision and time of the last digest that
+     * matched. */
     struct moment last_match;
+    /* True if the most recently compared digest did not match. */
     bool digest_differs;
 };
 
@@ -121,6 +119,9 @@ static bool replay_block(void *arg, const struct entry_block *block)
     if (replay->err != OK || block->end.index < base)
         return replay->err == OK;
     if (entry_block_is_complete(block) && block->digest != 0) {
+        /* The backup records the digest (checksum) that the cluster's state had after this block.
+         * Only the latest comparison counts: a replay that has diverged never matches again, so a
+         * match proves that the replay was right all along. */
         replay->digest_differs = block->digest != statemachine_digest(sm);
         if (!replay->digest_differs)
             replay->last_match = block->latest;

@@ -1,18 +1,13 @@
-/* backup_source.c - chooses which backup in a folder to restore for a given moment (a time or a
- * revision).
+/* backup_source.c - chooses which backup in a folder to restore for --at, which names a time or a
+ * revision.
  *
- * A chain is a full backup plus the log entries that follow it.  The search goes from the newest
- * chain to the oldest, and stops at the first intact chain that begins before the moment.  If that
- * chain extends to the moment, it is chosen.  If it ends too early, or if there is no such chain,
- * the search tries the first full backup made after the moment.  That backup may still hold the old
- * versions of the keys.
+ * A chain is a full backup plus the log entries that follow it.  The search takes the newest intact
+ * chain that begins before --at.  If that chain ends too early, or there is none, it tries the
+ * first full backup made after --at.  A full backup includes the keys' recent history (MVCC), which
+ * may reach back far enough.
  *
- * The search never silently settles for an earlier moment.  If a file is missing or damaged, the
- * error names the file and the last moment that can be restored.
- *
- * Two kinds of time are refused, for a single file too, because they are almost always mistakes.  A
- * time before the first write would give an empty store.  A time in the future, such as a local
- * time written with a Z, would give the newest data, including what the operator wants to undo. */
+ * The search never silently settles for an earlier state.  If a file is missing or damaged, the
+ * error names the file and the last revision that can be restored. */
 #include <holdfast/backup_source.h>
 
 #include <holdfast/arithmetic.h>
@@ -30,23 +25,30 @@
 #include <string.h>
 #include <sys/stat.h>
 
-/* The clock from which the operator took --at may be ahead of this machine's by this much.  The
- * nodes allow the same difference for the times of a continuous backup (backup_lag.c). */
+/* The time in --at may lie this far in the future, because clocks differ between machines.  The
+ * nodes use the same tolerance in backup_lag.c. */
 enum { CLOCK_AHEAD_MAX_MS = 60 * 1000 };
+
+/* The revision of a store before its first write. */
+enum { EMPTY_STORE_REVISION = 1 };
 
 struct search {
     struct backup_source *source;
     const char *at;
     struct stored_backup *backups; /* The folder's `n` backups, the newest first. */
     size_t n;
-    uint64_t timeline; /* The timeline of the newest readable backup. */
+    /* The timeline of the newest readable backup.  A timeline is an id that changes when the
+     * cluster is rebuilt from scratch. */
+    uint64_t newest_timeline;
     /* The oldest backup that was made after the point to be restored, or NULL. */
     const struct stored_backup *next_backup;
-    /* The search may find a chain (a full backup plus the log entries after it) that ends before
-     * the point to be restored.  `last` is the end of that chain.  `last.revision` is 0 if the
-     * search has found no such chain. */
-    struct moment last;
-    uint64_t last_timeline, last_ms; /* That chain's timeline, and the time at which it ends. */
+    /* The newest backup that is too old to use: the backup and the log entries saved after it all
+     * precede the time or revision in --at.  All fields are 0 if none was found. */
+    struct {
+        struct moment last_write;
+        uint64_t end_ms; /* The last time that it covers, which may be after its last write. */
+        uint64_t timeline;
+    } too_old;
     /* The message and the error code for the first damaged or unreadable backup that the search has
      * found.  They are "" and OK if it has found none. */
     char fault[BACKUP_MESSAGE_MAX];
@@ -78,42 +80,50 @@ uint64_t backup_source_timeline(const struct stored_backup *backups, size_t n)
     return 0;
 }
 
-/* ---- Refusing a time in the future, or before the first write */
+/* ---- Refusing a time in the future, or before the first write
+ *
+ * Such an --at is almost always a mistake.  A time before the first write would give an empty
+ * store.  A time in the future, such as a local time written with a Z, would give the newest data,
+ * including what the operator wants to undo. */
 
-/* Returns true if `when` is a time that has not come yet.  A time up to `end_ms`, the end of the
- * backup, has come even if this machine's clock is behind. */
-static bool is_future(struct when when, uint64_t end_ms)
+static bool is_future(struct when when, uint64_t backup_end_ms)
 {
-    return when.kind == WHEN_TIME &&
-           when.value > max_u64(end_ms, clock_wall_ms() + CLOCK_AHEAD_MAX_MS);
+    if (when.kind != WHEN_TIME)
+        return false;
+    /* A time before the backup's end is in the past, even if this machine's clock disagrees. */
+    if (when.value <= backup_end_ms)
+        return false;
+    return when.value > clock_wall_ms() + CLOCK_AHEAD_MAX_MS;
 }
 
-/* Returns true if a time was asked for, and the store was still empty (revision 1) at that time. */
+/* Returns true if a time was asked for, and the store was still empty at that time. */
 static bool is_before_first_write(const struct backup_source *source)
 {
-    return source->when.kind == WHEN_TIME && source->revision == 1;
+    return source->when.kind == WHEN_TIME && source->revision == EMPTY_STORE_REVISION;
 }
 
-/* Returns the oldest moment in the history of `file`, not counting the empty store.  The revision
- * is 0 if there is no such moment. */
+/* Returns the revision and time of the oldest write in the history of `file`, or zeros if there is
+ * no write. */
 static struct moment first_in_file(const struct backup_file *file)
 {
     struct moment first;
-    const struct when when = { WHEN_REVISION, max_u64(file->oldest.revision, 2) };
+    uint64_t revision = max_u64(file->oldest.revision, EMPTY_STORE_REVISION + 1);
+    const struct when when = { WHEN_REVISION, revision };
     return statemachine_resolve(file->sm, when, 0, &first) == OK ? first : (struct moment){ 0 };
 }
 
-/* Stops at the first block that ends after a write, and stores that end in the moment `arg`. */
+/* A callback for chain_read.  Stops the reading at the first block of log entries after which the
+ * store is no longer empty.  Copies that block's latest revision and time to *arg. */
 static bool find_first_write(void *arg, const struct entry_block *block)
 {
-    if (!entry_block_is_complete(block) || block->latest.revision <= 1)
+    if (!entry_block_is_complete(block) || block->latest.revision <= EMPTY_STORE_REVISION)
         return true;
     *(struct moment *)arg = block->latest;
     return false;
 }
 
-/* Finds the first and the last moment of the backups in `folder`, not counting the empty store.
- * Leaves *first and *last unchanged if no backup has a write. */
+/* Finds the oldest and the newest write that the backups in `folder` can restore.  Leaves *first
+ * and *last unchanged if no backup has a write. */
 static void find_folder_range(const char *folder, struct moment *first, struct moment *last)
 {
     struct stored_backup *backups = NULL;
@@ -136,7 +146,7 @@ static void find_folder_range(const char *folder, struct moment *first, struct m
         if (!backups[i].is_readable)
             continue;
         chain_read(folder, &backups[i], NULL, NULL, &extent);
-        if (extent.latest.revision > 1)
+        if (extent.latest.revision > EMPTY_STORE_REVISION)
             *last = extent.latest;
     }
     free(backups);
@@ -215,9 +225,8 @@ static bool reaches(struct when when, const struct chain_extent *extent, bool is
     return is_newest_intact || (when.kind == WHEN_TIME && when.value <= extent->end_ms);
 }
 
-/* Warns that the backup may lack the latest changes, and says why.  Call when the user has asked
- * for the present state, or for a time after the backup's end, and so gets the state at that end
- * instead. */
+/* Warns that the backup may lack the latest changes, and says why.  Call this if --at is "now", or
+ * a time after the backup's end. */
 static void warn_of_end(const struct search *search, const struct chain_extent *extent)
 {
     const struct backup_source *source = search->source;
@@ -228,10 +237,11 @@ static void warn_of_end(const struct search *search, const struct chain_extent *
     if (extent->blocks == 0)
         fprintf(stderr, "holdfast: %s has no log entries, so it ends at revision %s\n",
                 source->path, MOMENT_TEXT(extent->latest));
-    else if (extent->open_first == 0 || extent->torn_bytes > 0)
+    else if (extent->open_file_first_index == 0 || extent->torn_bytes > 0)
         fprintf(stderr, "holdfast: the entries of %s end %s, so changes after %s may be missing\n",
                 source->path,
-                extent->open_first == 0 ? "without their .open file" : "with an incomplete block",
+                extent->open_file_first_index == 0 ? "without their .open file"
+                                                   : "with an incomplete block",
                 end);
 }
 
@@ -247,22 +257,20 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
         open_backup(search, backup); /* This call finds out what is wrong with the file. */
         return CHAIN_SKIPPED;
     }
-    /* --at=REVISION refers to the newest backup's history of revisions (its timeline).  Skip a
-     * backup from before the cluster was rebuilt from scratch: the same number meant other data
-     * then. */
-    if (when.kind == WHEN_REVISION && position->timeline != search->timeline)
+    /* A cluster that is rebuilt from scratch starts a new timeline, and reuses revision numbers.  A
+     * revision in --at always refers to the newest timeline, so skip the other timelines. */
+    if (when.kind == WHEN_REVISION && position->timeline != search->newest_timeline)
         return CHAIN_SKIPPED;
     bool begins_later = is_before(when, position->revision, position->time_ms);
-    /* A backup that was made after the point to be restored is of no use here, so its log entries
-     * need not be read.  Read those of the newest backup anyway, to learn the folder's highest
-     * revision. */
-    if (!begins_later || source->newest.revision == 0)
+    /* The restored cluster must not reuse any revision number that occurs in the folder.  So read
+     * the newest log entries to find the highest revision, even if they come after --at. */
+    bool needs_highest_revision = source->newest.revision == 0;
+    if (!begins_later || needs_highest_revision)
         chain_read(source->folder, backup, NULL, NULL, &extent);
     if (extent.newest.revision > source->newest.revision)
         source->newest = extent.newest;
-    /* The backup of a store that was never written to has the time 0, so it would seem to begin
-     * before any requested time.  But the cluster may have lost its disks and started again empty,
-     * and an older backup may hold the data for that time.  So skip the undated backup. */
+    /* The backup of a store that was never written to has a `begin_ms` of 0.  Skip that backup, or
+     * it would be chosen for any time, however early, instead of an older backup that has data. */
     bool is_undated = when.kind == WHEN_TIME && !begins_later && extent.begin_ms == 0;
     if (begins_later || is_undated || is_before(when, 0, extent.begin_ms)) {
         if (!is_undated || search->next_backup == NULL)
@@ -273,9 +281,9 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
     if (!reaches(when, &extent, is_newest_intact)) {
         if (extent.fault[0] != '\0')
             note_fault(search, ERR_CORRUPT, extent.fault);
-        search->last = extent.latest;
-        search->last_timeline = position->timeline;
-        search->last_ms = extent.end_ms;
+        search->too_old.last_write = extent.latest;
+        search->too_old.timeline = position->timeline;
+        search->too_old.end_ms = extent.end_ms;
         return CHAIN_ENDS_EARLIER;
     }
     if (!open_backup(search, backup))
@@ -283,26 +291,34 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
     source->revision = position->revision;
     source->end = extent.end.index;
     source->replays = extent.end.index > position->index;
-    /* If there are entries to replay, only the replay can tell whether the first write had come. */
-    if (is_future(when, extent.end_ms) || (!source->replays && is_before_first_write(source)))
+    if (is_future(when, extent.end_ms))
+        return TIME_REFUSED;
+    /* Refuse a time at which the store was still empty.  If there are log entries to replay, they
+     * may contain the first write, so backup_source_replay decides after applying them. */
+    if (!source->replays && is_before_first_write(source))
         return TIME_REFUSED;
     if (when.kind == WHEN_NOW || (when.kind == WHEN_TIME && when.value > extent.end_ms))
         warn_of_end(search, &extent);
     return CHAIN_CHOSEN;
 }
 
-/* Returns true if the folder suggests that the cluster had data before it started empty: an older
- * backup is from another timeline, or the search has met a damaged file.  A cluster that lost its
- * disks reports revision 1, the empty store, for every time before its new start. */
+/* Returns true if the cluster may have had data at --at, then lost that data and restarted empty.
+ * A backup made after such a loss has no record of the lost keys, so its history wrongly shows an
+ * empty store at --at. */
 static bool suggests_lost_data(const struct search *search)
 {
-    return search->err != OK || (search->last.revision > 1 && search->next_backup != NULL &&
-                                 search->last_timeline != search->next_backup->position.timeline);
+    if (search->err != OK)
+        return true; /* The data may be in the backup that could not be read. */
+    bool had_data = search->too_old.last_write.revision > EMPTY_STORE_REVISION;
+    bool was_rebuilt_from_scratch =
+        search->next_backup != NULL &&
+        search->too_old.timeline != search->next_backup->position.timeline;
+    return had_data && was_rebuilt_from_scratch;
 }
 
-/* The fallback if no saved log entries cover the point to be restored (--at).  The first full
- * backup made after that point may still contain the old versions of the keys.  Returns true if it
- * does. */
+/* The fallback if no saved log entries cover --at.  Opens the first full backup made after --at,
+ * which also contains old versions of the keys (MVCC).  Returns true if those versions reach back
+ * to --at. */
 static bool try_history(struct search *search)
 {
     struct backup_source *source = search->source;
@@ -310,7 +326,8 @@ static bool try_history(struct search *search)
     if (next_backup == NULL || !open_backup(search, next_backup) ||
         backup_file_revision(&source->file, search->at, &source->revision) != OK)
         return false;
-    if (is_before_first_write(source) || (source->revision == 1 && suggests_lost_data(search)))
+    if (is_before_first_write(source) ||
+        (source->revision == EMPTY_STORE_REVISION && suggests_lost_data(search)))
         return false;
     if (search->err != OK)
         fprintf(stderr, "holdfast: %s\n", search->fault);
@@ -331,16 +348,17 @@ static enum err refuse(struct search *search)
     else
         snprintf(message, size, "%s does not cover --at=%s", source->folder,
                  search->at != NULL ? search->at : "now");
-    if (search->last.revision != 0) {
+    if (search->too_old.last_write.revision != 0) {
         char revision[TEXT_NUMBER_MAX];
-        /* Suggest a revision for --at if possible.  But --at=REVISION applies only to the newest
-         * backup's history of revisions (its timeline), so for an older history suggest a time. */
-        const char *at = search->last_timeline == search->timeline
-                             ? text_number(search->last.revision, revision).data
-                             : TIME_TEXT(search->last_ms);
+        /* If the cluster was rebuilt from scratch after this backup, its revision numbers have been
+         * reused, and --at=REVISION would select the newer data.  Suggest a time in that case. */
+        bool was_rebuilt = search->too_old.timeline != search->newest_timeline;
+        const char *at = was_rebuilt
+                             ? TIME_TEXT(search->too_old.end_ms)
+                             : text_number(search->too_old.last_write.revision, revision).data;
         snprintf(part, sizeof part,
                  "the last moment that can be restored is revision %s, with --at=%s",
-                 MOMENT_TEXT(search->last), at);
+                 MOMENT_TEXT(search->too_old.last_write), at);
         text_append(message, size, "; ", part);
     }
     snprintf(part, sizeof part, "see what is covered: holdfast doctor --backup=%s", source->folder);
@@ -348,7 +366,8 @@ static enum err refuse(struct search *search)
     return search->err != OK ? search->err : ERR_BAD_REQUEST;
 }
 
-/* Returns true if no newer backup has the timeline of the readable backup `i`. */
+/* Returns true if backup `i` is the newest one with its timeline, the id that changes when a
+ * cluster is rebuilt from scratch.  Backup `i` must be readable. */
 static bool is_newest_of_timeline(const struct search *search, size_t i)
 {
     const struct stored_backup *backups = search->backups;
@@ -368,11 +387,11 @@ static void warn_of_other_timelines(const struct search *search)
     for (size_t i = 0; i < search->n; i++) {
         const struct stored_backup *backup = &search->backups[i];
         struct chain_extent extent;
-        if (!backup->is_readable || backup->position.timeline == search->timeline ||
+        if (!backup->is_readable || backup->position.timeline == search->newest_timeline ||
             !is_newest_of_timeline(search, i))
             continue;
         chain_read(search->source->folder, backup, NULL, NULL, &extent);
-        if (extent.latest.revision > 1)
+        if (extent.latest.revision > EMPTY_STORE_REVISION)
             fprintf(stderr,
                     "holdfast: %s also has data, up to revision %" PRIu64 ", from which the chosen "
                     "backup does not descend; the cluster may have started empty after losing "
@@ -381,10 +400,9 @@ static void warn_of_other_timelines(const struct search *search)
     }
 }
 
-/* Warns if the backup with the highest revision, which counts as the newest, is not the one with
- * the latest date in its name.  A wrong clock can cause that, and our choice is then right.  But
- * the cause may also be that the nodes were reset to old copies of their disks.  The operator may
- * then want the backup with the latest date. */
+/* Warns if the backups' revisions and the dates in their names disagree about which backup is the
+ * newest.  The search trusts the revisions, because a clock may have been wrong.  But if the nodes
+ * were reset to old copies of their disks, the operator may want the latest date instead. */
 static void warn_of_later_name(const struct search *search)
 {
     const struct stored_backup *first = search->backups, *latest = first;
@@ -401,7 +419,7 @@ static void warn_of_later_name(const struct search *search)
 static enum err choose(struct search *search)
 {
     enum verdict verdict = CHAIN_SKIPPED;
-    search->timeline = backup_source_timeline(search->backups, search->n);
+    search->newest_timeline = backup_source_timeline(search->backups, search->n);
     if (search->source->when.kind != WHEN_TIME)
         warn_of_other_timelines(search);
     warn_of_later_name(search);
@@ -445,9 +463,8 @@ static enum err open_file(struct backup_source *source, const char *path, const 
         return err;
     if (is_future(source->when, source->newest.time_ms) || is_before_first_write(source))
         return backup_source_refuse_time(source);
-    /* Warn if --at names a past time after the backup's last change.  The backup lacks any changes
-     * that the cluster made from then until --at.  But there may have been none, so this is not an
-     * error. */
+    /* The backup ends before --at, so it lacks any changes that the cluster made in between.  Only
+     * warn, because there may have been none. */
     if (source->when.kind == WHEN_TIME && source->revision == source->newest.revision)
         fprintf(stderr,
                 "holdfast: %s ends at revision %s; it lacks any changes between that and "

@@ -40,13 +40,15 @@ static const struct flag extra_flags[] = {
     { .name = NULL },
 };
 
-/* Returns the flag in `extra_flags` that the argument `word` names, or NULL.  Only a full name
- * matches, because an abbreviation could be meant for one of the server's options. */
+/* Returns the flag in `extra_flags` that the argument `word` names, or NULL. */
 static const struct flag *find_extra_flag(unsigned groups, const char *word, const char **value)
 {
     const struct flag *flag = word[0] == '-' ? flags_find(extra_flags, groups, word, value) : NULL;
     const char *name = word + strspn(word, "-");
-    return flag != NULL && strcspn(name, "=") == strlen(flag->name) ? flag : NULL;
+    /* The same command line also holds the server's options, which are parsed afterwards.  An
+     * abbreviation could stand for one of those, so accept only a full name. */
+    bool is_full_name = flag != NULL && strcspn(name, "=") == strlen(flag->name);
+    return is_full_name ? flag : NULL;
 }
 
 /* Reads the flags of `extra_flags` into *out, and removes them from argv.  Prints an error and

@@ -17,9 +17,11 @@ struct new_cluster_flags {
     const char *from_cluster;
     uint64_t min_revision;   /* The value of --min-revision, or 0 if it was not given. */
     uint64_t unknown_ttl_ms; /* The value of --unknown-ttl, or 0.  Only restore has this flag. */
-    bool again;   /* True if restore should replace the unused result of an earlier restore. */
-    bool running; /* True if recover should borrow the directory of a running node. */
-    bool yes;     /* True if recover should not ask for confirmation. */
+    bool again; /* True if restore should replace the unused result of an earlier restore. */
+    /* True if --running was given.  If the node is running, recover then asks it to close its data
+     * directory and to pause until recover exits. */
+    bool running;
+    bool yes; /* True if recover should not ask for confirmation. */
 };
 
 /* Reads the server's options into `options`, and the command's own flags into `flags`.  The command

@@ -95,12 +95,12 @@ enum err walk_log(struct walk *walk, raft_index first, walk_entry_fn *fn)
         err = begin_txn(&log.txn);
         if (err != OK)
             break;
-        uint64_t base = 0;
-        /* A running node may have changed its log since our previous LMDB transaction.  It may have
-         * replaced the entry that we read last, so that entry's term must be read again.  It may
-         * also have dropped its oldest entries, up to the index `base`, so the scan must continue
-         * after `base`. */
+        /* Forget the term of the entry that we read last.  A running node may have replaced that
+         * entry since our previous LMDB transaction. */
         log.term = 0;
+        /* The node may also have compacted its log.  `base` is the index of the last dropped
+         * entry. */
+        uint64_t base = 0;
         readonly_number(walk->readonly, "base_index", &base);
         if (log.next <= base + 1) {
             log.next = base + 1;

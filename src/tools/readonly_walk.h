@@ -1,8 +1,8 @@
 /* readonly_walk.h - scans a node's log or state in a series of short LMDB read transactions.
  *
- * While a read transaction is open, a running node cannot reuse the pages that it frees, and its
- * file grows.  So no transaction may stay open for long.  In particular, callers buffer their
- * output and print it between two transactions, because printing to a pipe can block. */
+ * A long read transaction would keep a running node from reusing freed pages, and the node's file
+ * would grow.  Printing to a pipe can block for long, so callers buffer their output and print it
+ * between two transactions. */
 #ifndef TOOLS_READONLY_WALK_H
 #define TOOLS_READONLY_WALK_H
 
@@ -19,8 +19,8 @@ struct walk {
     void *arg; /* This is passed to every callback of the scan. */
     /* If not NULL, this is called at the start of each read transaction. */
     void (*begin)(void *arg, struct readonly *readonly);
-    /* If not NULL, this is called after each read transaction has ended.  Print any output from
-     * this callback, because printing can block, and must not keep a transaction open. */
+    /* If not NULL, this is called after each read transaction has ended.  It is the only callback
+     * that should print, because a blocked write in the others would keep the transaction open. */
     void (*after_txn)(void *arg);
 };
 

@@ -29,7 +29,8 @@
 #include <string.h>
 #include <unistd.h>
 
-/* How long --running waits.  A node looks for the request once a second, and then shuts down. */
+/* With --running, recover asks the running node to release its data directory, and waits this long
+ * for the node to do so.  The node checks for such a request once a second. */
 enum { RELEASE_WAIT_MS = 10 * 1000 };
 
 struct dialogue {
@@ -180,8 +181,8 @@ static int fail(enum err err, const char *path, const char *name, const char *me
     return EXIT_STATUS_CORRUPT;
 }
 
-/* Asks the node in `path`, if one runs, to pause until this process exits.  Prints an error and
- * returns false if the node does not release its directory. */
+/* If a node is running in the data directory `path`, asks it to close its files until this process
+ * exits.  Prints an error and returns false if the node keeps them open. */
 static bool pause_node(const char *path)
 {
     char message[STORAGE_MESSAGE_MAX];

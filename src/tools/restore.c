@@ -58,10 +58,10 @@ struct restore {
     uint64_t unknown_ttls; /* How many of those keys had a time to live that is no longer known. */
     struct restored_ttl *ttls; /* The array behind `point.ttls`. */
     size_t ttls_capacity;
-    /* A restore has two steps, each with a state machine: `replayed` applies the backup's log
-     * entries, and `sm` then undoes the revisions after `point`.  Free each only after closing its
-     * store, which may still refer to its buffered changes. */
-    struct statemachine *replayed, *sm;
+    /* The state machine that applies the backup's log entries, or NULL. */
+    struct statemachine *replay_sm;
+    /* The state machine that then undoes the revisions after `point`, or NULL. */
+    struct statemachine *rollback_sm;
 };
 
 /* ---- Choosing the new cluster's id */
@@ -75,8 +75,8 @@ static uint64_t checksum_of(uint64_t seed, uint64_t a, uint64_t b, uint64_t c)
     return checksum(seed, slice_of(bytes, sizeof bytes));
 }
 
-/* Computes the restored cluster's id and lineage, and fills in the revisions in restore->point.
- * `sm` must be the backup's state, not yet rolled back to the revision that the user asked for. */
+/* Fills in the restored cluster's identity, and `revision` and `latest` in restore->point.  `sm`
+ * holds the backup's state, after any log entries have been replayed. */
 static void choose_identity(struct restore *restore, const struct statemachine *sm)
 {
     const struct backup_source *source = restore->source;
@@ -97,10 +97,11 @@ static void choose_identity(struct restore *restore, const struct statemachine *
                                 point->latest.revision);
     if (point->unknown_ttl_ms != 0)
         data_hash = checksum_of(data_hash, point->unknown_ttl_ms, 0, 0);
-    /* Two restores of the same backup should get different cluster ids, so mix the current time
-     * into the id.  That is possible only for a cluster of one node.  In a larger cluster, each
-     * node runs the restore separately, and all must compute the same id. */
-    uint64_t salt = restore->config->n_members == 1 ? identity->lineage.founded_ms : 0;
+    uint64_t restore_time_ms = identity->lineage.founded_ms;
+    /* If the restored cluster has one member, mix the time into the cluster id, so that each
+     * restore gets a new id.  In a larger cluster, each member is restored separately and must
+     * compute the same id, so leave the time out. */
+    uint64_t salt = restore->config->n_members == 1 ? restore_time_ms : 0;
     uint64_t members_hash = identity->cluster ^ salt;
     uint64_t cluster = checksum_of(data_hash, members_hash, point->revision, point->min_revision);
     identity->cluster = cluster != 0 ? cluster : 1;
@@ -112,18 +113,18 @@ static void choose_identity(struct restore *restore, const struct statemachine *
 static enum err replay_entries(void *arg, struct state_store *state, struct raft_position *last)
 {
     struct restore *restore = arg;
-    enum err err = backup_source_replay(restore->source, state, &restore->replayed);
+    enum err err = backup_source_replay(restore->source, state, &restore->replay_sm);
     if (err != OK)
         return err;
-    last->index = statemachine_applied(restore->replayed);
-    last->term = statemachine_applied_term(restore->replayed);
-    choose_identity(restore, restore->replayed);
+    last->index = statemachine_applied(restore->replay_sm);
+    last->term = statemachine_applied_term(restore->replay_sm);
+    choose_identity(restore, restore->replay_sm);
     return OK;
 }
 
-/* Returns true if both the disk and LMDB's map have the spare space that a node needs in addition
- * to its data.  Otherwise prints an error.  Without the spare space, the restored node would start,
- * but could not even delete keys. */
+/* Returns true if both the disk and LMDB's map have room for the node's reserves: free space beyond
+ * its data.  Otherwise prints an error.  LMDB needs new pages even for a delete, so a node without
+ * reserves would start, but could never free any space. */
 static bool has_reserves(const struct statemachine *sm, struct state_store *state)
 {
     struct state_stats stats;
@@ -169,11 +170,11 @@ static int compare_ttls(const void *one, const void *other)
 static enum err choose_ttls(struct restore *restore)
 {
     struct restore_point *point = &restore->point;
-    if (point->revision == statemachine_revision(restore->sm))
+    if (point->revision == statemachine_revision(restore->rollback_sm))
         return OK;
-    enum err err =
-        state_keys_visit(restore->sm, point->revision, (struct list_query){ .keys_only = true },
-                         &(struct key_visitor){ note_ended_lease, NULL, restore });
+    enum err err = state_keys_visit(restore->rollback_sm, point->revision,
+                                    (struct list_query){ .keys_only = true },
+                                    &(struct key_visitor){ note_ended_lease, NULL, restore });
     if (err != OK || point->n_ttls == 0)
         return err;
     qsort(restore->ttls, point->n_ttls, sizeof *restore->ttls, compare_ttls);
@@ -192,12 +193,12 @@ static enum err choose_ttls(struct restore *restore)
 static enum err edit_state(void *arg, struct state_store *state)
 {
     struct restore *restore = arg;
-    /* Freeing the replay's state machine is safe only now: data_directory_restore has closed the
-     * store that could still refer to it. */
-    statemachine_free(restore->replayed);
-    restore->replayed = NULL;
-    enum err err = statemachine_new(state, &restore->sm);
-    struct statemachine *sm = restore->sm;
+    /* `replay_sm` has applied the backup's log entries, if there were any.  Freeing it is safe now:
+     * data_directory_restore has closed its store, so no write to disk still reads its buffers. */
+    statemachine_free(restore->replay_sm);
+    restore->replay_sm = NULL;
+    enum err err = statemachine_new(state, &restore->rollback_sm);
+    struct statemachine *sm = restore->rollback_sm;
     if (err == OK)
         err = choose_ttls(restore);
     for (bool done = false; err == OK && !done;) {
@@ -220,14 +221,14 @@ static void print_steps_for_members(const struct restore *restore)
     bool is_folder = restore->source->folder != NULL;
     printf("Restore the same %s for each of these nodes",
            is_folder ? "directory, while no backup adds to it," : "file");
-    /* Print the --at that makes the other nodes restore exactly this state.  For a directory of
-     * backups, repeat the user's --at instead of converting a time to a revision.  The two can
-     * differ: a role created after revision 50 but before that time would be missing with
-     * --at=50. */
-    if (is_folder && restore->at != NULL)
+    /* Print the flags with which the other nodes restore exactly the same state. */
+    if (is_folder && restore->at != NULL) {
+        /* Do not convert a time to a revision.  The replay could then stop at another log entry,
+         * because some entries do not advance the revision. */
         printf(", with --at=%s", restore->at);
-    else if (!is_folder && point->revision < point->latest.revision)
+    } else if (!is_folder && point->revision < point->latest.revision) {
         printf(", with --at=%" PRIu64, point->revision);
+    }
     if (point->unknown_ttl_ms != 0)
         printf(", with --unknown-ttl=%" PRIu64 "ms", point->unknown_ttl_ms);
     if (point->min_revision != 0)
@@ -245,8 +246,9 @@ static void print_restored(const struct restore *restore, const char *path)
     printf("restored %s into %s\n  %s at revision %" PRIu64, backup->path, path,
            COUNTED(restore->keys, "key"), point->revision);
     if (source->replays)
-        printf(", after replaying %s",
-               COUNTED(statemachine_applied(restore->sm) - backup->info.index, "log entry"));
+        printf(
+            ", after replaying %s",
+            COUNTED(statemachine_applied(restore->rollback_sm) - backup->info.index, "log entry"));
     else if (point->revision == backup->latest.revision)
         printf(", %s, digest %016" PRIx64, SIZE_TEXT(backup->info.size), backup->info.digest);
     printf("\n  new cluster %016" PRIx64 " of %u: %s\n", config->identity.cluster,
@@ -293,11 +295,13 @@ static int create_directory(const char *path, const struct options *options,
     if (err == OK) {
         print_restored(restore, path);
         warn_of_unknown_ttls(restore);
-        if (!server_check_protections(options, restore->sm, why))
+        if (!server_check_protections(options, restore->rollback_sm, why))
             printf("Note: %s.\n", why);
     }
-    statemachine_free(restore->replayed);
-    statemachine_free(restore->sm);
+    /* No flush can still be using these state machines, because data_directory_restore has closed
+     * the database. */
+    statemachine_free(restore->replay_sm);
+    statemachine_free(restore->rollback_sm);
     free(restore->ttls);
     bool has_replay_failed = source->file.message[0] != '\0';
     return err == OK ? EXIT_STATUS_OK

@@ -2,7 +2,8 @@
  * a state without running a node.
  *
  * On a full disk the store would wait for space forever, so these functions return ERR_NO_SPACE
- * instead.  The store then still holds the changes: close it before freeing the state machine. */
+ * instead.  The unfinished flush then still points into the state machine's memory.  So close the
+ * store before freeing the state machine. */
 #ifndef TOOLS_STATE_FLUSH_H
 #define TOOLS_STATE_FLUSH_H
 

@@ -58,8 +58,8 @@ static void write_id(struct json *out, const char *name, const unsigned char *id
     json_text(out, name, text);
 }
 
-/* Writes a time that is given in microseconds as a number of nanoseconds.  The number is written as
- * a string, because protobuf's JSON mapping represents 64-bit integers that way. */
+/* Writes the time `us` in nanoseconds.  The number is quoted, because protobuf's JSON mapping
+ * represents 64-bit integers as strings. */
 static void write_time(struct json *out, const char *name, uint64_t us)
 {
     char text[32];

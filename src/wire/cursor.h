@@ -139,7 +139,6 @@ static inline void write_slice(struct writer *writer, struct slice bytes)
     writer->left -= bytes.size;
 }
 
-/* Returns `flag` if `is_set`, else 0.  Encoders combine these into a byte of flags. */
 static inline unsigned flag_if(bool is_set, unsigned flag)
 {
     return is_set ? flag : 0;

@@ -78,7 +78,6 @@ static struct slice read_sized_record(struct reader *reader)
     return read_slice(reader, size);
 }
 
-/* Verifies each record of the block, and sets block->end. */
 static enum err check_records(struct entry_block *block)
 {
     struct reader reader = reader_of(block->records);
@@ -140,10 +139,9 @@ bool entry_block_continues(const struct entry_block *block, struct log_place pla
 {
     const struct log_place *begin = &block->begin;
     bool are_comparable = begin->fingerprint != 0 && place.fingerprint != 0;
-    /* `block->applied` is the applied index of the node that made the block.  If it is below
-     * `place.index`, that node has not reached `place`, so its log is not the one that led
-     * there. */
+    /* A node that lags behind `place` cannot supply the entries that follow it. */
+    bool has_node_reached_place = block->applied >= place.index;
     return begin->cluster == place.cluster && begin->timeline == place.timeline &&
-           begin->index == place.index && block->applied >= place.index &&
+           begin->index == place.index && has_node_reached_place &&
            (!are_comparable || begin->fingerprint == place.fingerprint);
 }

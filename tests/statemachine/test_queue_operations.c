@@ -322,7 +322,7 @@ TEST(the_claim_cache_changes_neither_results_nor_the_counted_reads)
 
 TEST(pops_work_on_a_queue_that_is_too_large_for_the_claim_cache)
 {
-    enum { JOBS = 1200, KEY_SIZE = 8000 }; /* 75 blocks, of which 65 fit */
+    enum { JOBS = 1200, KEY_SIZE = 8000 }; /* 75 cached ranges, of which 65 fit */
     static char claim[KEY_SIZE + 1];
     struct machine m;
     start(&m);

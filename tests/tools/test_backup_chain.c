@@ -84,14 +84,14 @@ TEST(a_file_is_finished_at_its_age_or_size)
     create_chain();
     append(1);
     append(CHAIN_FILE_MS);
-    ck_assert_uint_eq(read_chain().open_first, 11);
+    ck_assert_uint_eq(read_chain().open_file_first_index, 11);
     append(CHAIN_FILE_MS + 1);
-    ck_assert_uint_eq(read_chain().open_first, 13);
+    ck_assert_uint_eq(read_chain().open_file_first_index, 13);
     writer.file_bytes = CHAIN_FILE_BYTES - 1;
     append(CHAIN_FILE_MS + 1);
-    ck_assert_uint_eq(read_chain().open_first, 13);
+    ck_assert_uint_eq(read_chain().open_file_first_index, 13);
     append(CHAIN_FILE_MS + 1);
-    ck_assert_uint_eq(read_chain().open_first, 15);
+    ck_assert_uint_eq(read_chain().open_file_first_index, 15);
     ck_assert_uint_eq(read_chain().latest.revision, 15);
 
     /* A copy that never deletes has the open file as well as the finished one. */

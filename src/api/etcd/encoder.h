@@ -47,8 +47,8 @@ size_t event_size(const struct kv_change *change);
 size_t watch_head_size(const Etcd__WatchResponse *head);
 void encode_watch_head(struct encoder *encoder, const Etcd__WatchResponse *head);
 
-/* In the functions below, `field` is the field of the enclosing message that holds the new message.
- * Its field number must be below 16, so that its protobuf tag fits into one byte. */
+/* The functions below write one message inside another.  `field` says where in the outer message it
+ * goes.  `field->id` must be below 16, so that the protobuf tag fits into one byte. */
 
 /* Begins a message, and writes the fields that are set in `message`.  `content_size` is the
  * protobuf size of the whole message, including the fields that the caller adds before
@@ -66,10 +66,11 @@ void encode_key_value(struct encoder *encoder, const ProtobufCFieldDescriptor *f
                       const struct kv_item *item, bool with_value);
 void encode_event(struct encoder *encoder, const ProtobufCFieldDescriptor *field,
                   const struct kv_change *change);
-/* Appends elements of a repeated field that another encoder with the same format has written. */
+/* Appends already encoded elements to a repeated field.  `encoded` must be in this encoder's
+ * format, protobuf or JSON. */
 void encode_elements(struct encoder *encoder, struct slice encoded);
 
-/* Converts a stored key to etcd's KeyValue message, which points into the item's key and value. */
+/* Returns `item` as etcd's KeyValue message.  The key and the value are not copied. */
 Etcd__KeyValue key_value_of(const struct kv_item *item);
 
 #endif

@@ -165,9 +165,9 @@ void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *type
 
 /* ---- Key ranges */
 
-/* Returns a range bound of at most KEY_SIZE_MAX bytes that selects the same keys as `bound`.
- * Returns an empty slice if there is no such bound, because `bound` is greater than every possible
- * key. */
+/* Returns a range bound of at most KEY_SIZE_MAX bytes that selects the same keys as `bound`.  If
+ * keys had at most 2 bytes, "abc" would become "ac".  Returns an empty slice if the bytes that
+ * remain after the cut are all 0xff, and so cannot be rounded up. */
 static struct slice shorten(struct arena *arena, struct slice bound)
 {
     if (bound.size <= KEY_SIZE_MAX)
@@ -183,10 +183,12 @@ struct key_range key_range_of(struct arena *arena, ProtobufCBinaryData key,
     /* In etcd, a `range_end` of one NUL byte means that the range has no upper bound. */
     if (slice_equal(slice_of_field(range_end), slice_of("", 1)))
         range.upper.size = 0;
-    /* No stored key can match if the request names a single key that is too long, or a range that
-     * begins above every possible key.  In both cases, return an empty range by making its bounds
-     * equal. */
-    if (key.len > KEY_SIZE_MAX && (!range.ranged || range.lower.size == 0)) {
+    bool is_key_too_long = key.len > KEY_SIZE_MAX;
+    /* shorten() returns an empty slice for a bound that is above every possible key. */
+    bool begins_above_all_keys = is_key_too_long && range.lower.size == 0;
+    bool is_impossible_single_key = is_key_too_long && !range.ranged;
+    if (begins_above_all_keys || is_impossible_single_key) {
+        /* No stored key can match.  Equal bounds make the range empty. */
         range.ranged = true;
         range.lower = range.upper = slice_of(key.data, KEY_SIZE_MAX);
     }

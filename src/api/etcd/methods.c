@@ -38,9 +38,9 @@
  * message type, the handler, the latency class, and the required authorization (enum route_needs).
  *
  * With KEYS in the last column, the handler starts before the client has been checked.  The node
- * checks the client's identity and permissions when the handler submits its first request, and only
- * for the keys in that request.  So use KEYS only if that first request names every key that the
- * method touches. */
+ * checks the client's identity and permissions when the handler submits its first operation, and
+ * only for the keys in that operation.  So use KEYS only if the first operation names every key
+ * that the method touches. */
 static const struct method methods[] = {
     METHOD(KV "Range", "/kv/range", range_request, range, READ, KEYS),
     METHOD(KV "RangeStream", "", range_request, range_stream, READ, KEYS),

@@ -1,19 +1,11 @@
-/* range_read.c - reads the keys of a RangeRequest from the node, page by page.  All pages are read
- * at one revision.  A first pass measures the size of the response, and a second pass fetches the
- * items (range_read.h).
+/* range_read.c - reads the keys of a RangeRequest from the node, page by page, all at one revision.
+ * A first pass measures the size of the response, and a second pass fetches the items.
  *
- * If the response is in key order, the first pass reads values only for the first page.  For the
- * later items, it takes the sizes from the key index.  Keys beyond the request's limit are not
- * measured, but they are still counted, because etcd's `count` covers the whole range regardless of
- * the limit and the filters.
+ * The node lists keys only in key order, and a range may not fit into memory.  So any other order
+ * is produced in batches: each scan of the whole range keeps just the items that come next in the
+ * sort order (sorter.h).
  *
- * For any other order, the items are sorted in batches of bounded size (sorter.h).  Each batch
- * costs one scan of the whole range.  Unless the order is by value, the scan skips most values, and
- * the values that are needed are then fetched one by one.
- *
- * If a sorted request has a limit, the size of the response depends on which items come first, so
- * the first pass must sort too.  That can take many scans, during which the client receives
- * nothing.  To bound this wait, all scans of the first pass share one deadline. */
+ * See range_read.h, and "Large responses" in docs/internals/ETCD_API.md. */
 #include "range_read.h"
 
 #include "encoder.h"
@@ -171,7 +163,7 @@ static void submit(struct call *call, void (*finish)(struct call *))
     struct read_point *read = &call->op.read;
     if (range->view.revision != 0) {
         op_read_at(&call->op, range->view);
-        /* The revision at which to read this range is already fixed.  The data at a fixed revision
+        /* The revision at which to read this range is already chosen.  The data at one revision
          * never changes, so this node can read it without asking the leader again. */
         call->parameters.consistency = CONSISTENCY_STALE;
     } else {
@@ -214,8 +206,8 @@ static void read_page(struct call *call, enum detail detail, uint64_t wanted,
     submit(call, finish);
 }
 
-/* Moves the result of read_page into `out`, and advances the scan.  The first page also fixes the
- * revision of all later reads.  Returns false if the read failed, which ends the call. */
+/* Moves the result of read_page into `out`, and advances the scan.  Returns false if the read
+ * failed, which ends the call. */
 static bool take_page(struct call *call, struct list_result *out)
 {
     struct range_read *range = call->rpc->read;
@@ -224,6 +216,7 @@ static bool take_page(struct call *call, struct list_result *out)
     if (op->err != ERR_KEY_NOT_FOUND && rpc_failed(call, 0))
         return false;
     if (range->view.revision == 0) {
+        /* Read all later pages at the same revision as this first page. */
         range->view = kv_view_at(op->read.seen_revision);
         range->revision =
             range->request->revision > 0 ? call->node_status.revision : op->read.seen_revision;
@@ -374,35 +367,32 @@ static bool fill_page(struct range_read *range, struct kv_item *next)
     return false;
 }
 
-/* Computes the size of a sorted response, in `range->bytes`.  The items are sorted in batches of
- * bounded size.  Each batch takes one scan of the whole range, and this function runs after each
- * scan.
- *
- * The first scan has already added up item sizes, in key order.  That sum is right if all items
- * will be sent.  But with a limit of 10 on 100 keys (`range->more`), it covers the first 10 by key,
- * and the response needs the first 10 in the sort order.  This function then starts the sum again,
- * and adds one batch per call.  Meanwhile it borrows `range->n_sent` to count the items added so
- * far. */
+/* Computes the size of a sorted response, in `range->bytes`.  The sorter holds only a limited
+ * batch of items at a time.  This function runs when a batch is ready, and starts the next batch
+ * if more items must be counted. */
 static void measure_batch(struct call *call)
 {
     struct range_read *range = call->rpc->read;
-    bool is_first = range->n_sent == 0;
+    bool is_first_batch = range->n_measured == 0;
+    bool is_cut_by_limit = range->more;
     struct kv_item item = { 0 };
-    if (range->more) {
-        if (is_first)
+    /* With a limit, the sort order decides which items are in the response.  So discard the size
+     * that was computed in key order, and add up the sorted items instead. */
+    if (is_cut_by_limit) {
+        if (is_first_batch)
             range->bytes = 0;
-        for (size_t at = 0; kv_page_next(&range->sorter.items, &at, &item); range->n_sent++)
+        for (size_t at = 0; kv_page_next(&range->sorter.items, &at, &item); range->n_measured++)
             range->bytes += key_value_size(&item, !range->request->keys_only);
-        if (range->n_sent < range->n) {
+        if (range->n_measured < range->n) {
             set_last(range, item);
-            begin_batch(call, range->n - range->n_sent);
+            begin_batch(call, range->n - range->n_measured);
             return;
         }
     }
-    if (!is_first)
+    if (!is_first_batch)
         clear_batch(range);
     kv_page_clear(&range->last);
-    range->n_sent = 0;
+    range->n_measured = 0;
     range->measured = true;
     fill_page(range, &item);
     update_reservation(call, range);
@@ -419,30 +409,30 @@ static void add_to_batch(struct range_read *range, const struct kv_page *items)
             sorter_add(&range->sorter, &item);
 }
 
-/* Counts the items in `range->sorter` against the client's memory limit.  If they exceed the limit,
- * keeps only the first RANGE_PAGE_BYTES of them.  A later scan of the range finds the dropped items
- * again.
- *
- * Returns false if the client is still over its limit, so that the call must fail.  But once
- * `range->measured` is set, the response has begun, and failing would cut it off.  The call may
- * then use up to 2 * RANGE_PAGE_BYTES, regardless of the limit. */
+/* Counts the sorter's items against the client's memory limit, and discards some if necessary.
+ * Returns false if they still take too much memory, in which case the call must fail. */
 static bool may_keep_batch(struct call *call, struct range_read *range)
 {
     if (update_reservation(call, range))
         return true;
+    /* A later scan of the range finds the discarded items again. */
     sorter_shrink(&range->sorter, RANGE_PAGE_BYTES);
     if (update_reservation(call, range))
         return true;
-    size_t batch_and_page_bytes = 2 * RANGE_PAGE_BYTES;
-    return range->measured && range->reserved_bytes <= batch_and_page_bytes;
+    /* Until the response's size is known, nothing has been sent, so the call can simply fail. */
+    if (!range->measured)
+        return false;
+    /* Do not cut off a response that the client is already receiving.  Despite the memory limit,
+     * allow it two pages: one in the sorter, and one being sent. */
+    return range->reserved_bytes <= 2 * (size_t)RANGE_PAGE_BYTES;
 }
 
 static void on_page_scanned(struct call *call)
 {
     struct range_read *range = call->rpc->read;
     struct list_result found;
-    bool is_first_scan = !range->measured && range->n_sent == 0;
-    bool is_measuring_again = !range->measured && range->n_sent > 0;
+    bool is_first_scan = !range->measured && range->n_measured == 0;
+    bool is_measuring_again = !range->measured && range->n_measured > 0;
     if (is_measuring_again && call_now_ms(call) > call->rpc->measuring_deadline_ms) {
         rpc_fail(call, SORT_TOO_SLOW);
         return;

@@ -31,8 +31,8 @@
 enum { RANGE_PAGE_BYTES = 256 * 1024 };
 
 struct range_read {
-    /* The request gives the filters, order and limit.  Its `key` and `range_end` are ignored in
-     * favour of `keys`. */
+    /* The client's request.  Its `key` and `range_end` are ignored: `keys` says which keys to
+     * read. */
     const Etcd__RangeRequest *request;
     struct key_range keys;
     /* The point in the history (kv.h) at which the whole range is read, even if that takes several
@@ -48,8 +48,9 @@ struct range_read {
     uint64_t n, bytes;
     /* True if the request's limit has cut off further items. */
     bool more;
-    /* The revision to report in the response's header.  The first read sets it, but only if `view`
-     * was zero.  A caller that sets `view` must choose the header's revision itself. */
+    /* The revision for the response's header.  range_measure sets it, unless the caller has
+     * preset the field `view` above.  In that case, the caller must supply the header's revision
+     * itself. */
     uint64_t revision;
 
     /* The current page, which holds the next `n_items` items of the response.  Read them with
@@ -64,8 +65,8 @@ struct range_read {
 
     /* ---- Fields that only range_read.c uses */
     void (*done)(struct call *call);
-    /* The buffer that `items` points into.  If a transaction has already read the key
-     * (range_measure_known), `items` points into the transaction's result instead. */
+    /* The buffer that `items` points into.  It stays empty if the caller has supplied the items
+     * (range_measure_known). */
     struct kv_page page;
     /* Holds the item that was sent last.  The next page continues after that item. */
     struct kv_page last;
@@ -73,7 +74,10 @@ struct range_read {
      * range. */
     struct blob *after;
     struct sorter sorter;
-    size_t batch_at; /* The byte offset in sorter.items of the next sorted item to return. */
+    /* range_measure may add up the size of a sorted response in several batches.  `n_measured`
+     * is the number of items that it has added so far. */
+    uint64_t n_measured;
+    size_t batch_at;     /* The byte offset in sorter.items of the next sorted item to return. */
 };
 
 /* Lets the call read this node's local state without asking the leader.  Use it for a request that

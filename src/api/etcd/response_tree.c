@@ -161,8 +161,9 @@ static void encode_piece(struct encoder *encoder, const void *arg)
     }
 }
 
-/* Call after a piece of the response has been sent.  Frees the pages of keys that the piece
- * contained, and advances response->current to the first message that is not completely sent. */
+/* Call after each write to the stream.  Advances response->current to the first part of the
+ * response that is not completely sent.  If a part is the result of a range read, frees the page
+ * of key-value pairs that was just sent. */
 static void piece_sent(struct call *call)
 {
     struct response *response = call->rpc->state;
@@ -296,10 +297,9 @@ static void measure_current(struct call *call)
     range_measure(call, response->current->range, on_measured);
 }
 
-/* Call before call->op is reused to read a range of keys for a transaction's response, because that
- * frees the transaction's result.  Does the two things that need the result: writes the audit log
- * line, and copies the keys and values that the response takes from the result.  Returns false if
- * the copies exceed the client's memory limit. */
+/* Logs the completed write in the audit log, and copies the keys and values that the response needs
+ * out of the write's result.  Call this before reusing call->op, because reusing it frees that
+ * result.  Returns false if the copies exceed the client's memory limit. */
 static bool save_write_result(struct call *call)
 {
     struct response *response = call->rpc->state;

@@ -39,7 +39,8 @@ struct response_part *response_add(struct call *call, struct response_part *pare
  * named `field`, such as "kvs".  In a RangeResponse, the range also supplies `count` and `more`.
  *
  * Returns a zeroed struct range_read, which the caller fills in as range_read.h describes.  Its
- * items may point into the result of call->op. */
+ * `items` may point into the result of call->op: response_send copies them before it reuses the
+ * op. */
 struct range_read *response_add_range(struct call *call, struct response_part *part,
                                       const char *field);
 /* Computes the size of the response, sends the response, and ends the call.  A large response is

@@ -55,9 +55,9 @@ void rpc_release(struct call *call, size_t bytes)
 static void free_rpc(struct call *call)
 {
     struct rpc *rpc = call->rpc;
-    /* Only the worker's thread may free the timer, and this function can also run on the node's
-     * thread.  That is safe: the node's thread frees only calls that were waiting for the node, and
-     * those calls have no timer. */
+    /* Only the worker's thread may free the timer, and only that thread can find one here.  The
+     * node's thread frees a call only if the call ended with a request in flight, and rpc_defer
+     * never sets the timer while a request is in flight. */
     if (rpc->timer != NULL)
         event_free(rpc->timer);
     if (rpc->clear_state != NULL)
@@ -260,7 +260,7 @@ void rpc_defer(struct call *call, void (*next)(struct call *))
     evtimer_add(call->rpc->timer, &(struct timeval){ 0 });
 }
 
-/* etcd has no limit on leases, and so no error for it. */
+/* This error is Holdfast's own, because etcd does not limit the number of leases. */
 static const struct rpc_error TOO_MANY_LEASES = {
     GRPC_RESOURCE_EXHAUSTED, "the cluster has reached its limit of 262144 leases"
 };

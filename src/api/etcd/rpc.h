@@ -46,24 +46,27 @@ struct rpc {
     /* True if the client sent the header `hasleader`.  The call then fails if this node has no
      * leader, so that the client can try another node. */
     bool needs_leader;
-    /* The first decoded message.  NULL if a stream was started before its first message arrived. */
+    /* The client's first request message, decoded.  It stays NULL if the handler of a streaming
+     * method was started before that message arrived. */
     void *request;
     void *state; /* The handler's own state, usually allocated with rpc_state. */
     /* If not NULL, this hook is called when the call is freed, to release the memory that `state`
      * refers to.  The hook may run on any thread. */
     void (*clear_state)(void *state);
-    /* True if the call's write has changed keys.  Any later error is then reported as a timeout, so
-     * that the client does not conclude that the write was rejected. */
+    /* True if the call's write has changed keys.  If the call then fails, the client gets a
+     * timeout, which means "outcome unknown".  Another error would suggest that nothing was
+     * written. */
     bool has_changed_keys;
-    /* The timer that rpc_defer starts in order to call `deferred`.  NULL if no such call is
-     * pending. */
+    /* The timer with which rpc_defer schedules the callback `deferred`.  NULL if no callback is
+     * scheduled. */
     struct event *timer;
     void (*deferred)(struct call *call);
     struct arena arena; /* Allocations from this arena are freed when the call ends. */
     size_t reserved;    /* The bytes that count against the client's memory limit (rpc_reserve). */
     /* If not NULL, rpc_fail calls this hook instead of sending the error. */
     void (*on_failure)(struct call *call, struct rpc_error error);
-    /* The key range that range_read.c is currently reading for this call. */
+    /* The state of the latest read of a key range (range_read.c).  NULL before the first such
+     * read. */
     struct range_read *read;
     /* gRPC needs the size of a response in advance.  For a sorted key range, computing that size
      * may take several scans of the keys (range_read.c).  This is the deadline for those scans,
@@ -104,15 +107,14 @@ void rpc_defer(struct call *call, void (*next)(struct call *));
  * return fewer, and that counts as a failure too. */
 bool rpc_failed(struct call *call, uint32_t n_results);
 
-/* Returns the revision for the header of a response that involves no keys, and so has no revision
- * of its own.  This is normally the node's current revision.
+/* Returns the node's current revision, for the header of a response that involves no keys.
  *
- * Returns 0 while the node is catching up after a restart.  Clients may already have seen a higher
- * revision than the node's, and would otherwise see the revision go backwards. */
+ * A node that is catching up after a restart may be behind revisions that clients have already
+ * seen.  Such a node returns 0 instead, which stands for "no revision". */
 uint64_t rpc_revision(const struct node_status *status);
 Etcd__Header rpc_header(struct call *call, uint64_t revision);
-/* Like rpc_header, for a caller that knows the node's Raft term.  On a stream, rpc_header has to
- * ask the node for its whole status, which is too slow to do for each event of a watch. */
+/* Like rpc_header, but the caller supplies the Raft term.  rpc_header may request the node's whole
+ * status to learn the term, which is too slow to do for each event of a watch. */
 Etcd__Header rpc_header_in_term(const struct call *call, uint64_t revision, uint64_t term);
 /* Returns the address of the `header` field of any response message.  The field must come first in
  * the message, as it does in all of etcd's responses. */

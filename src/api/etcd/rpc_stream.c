@@ -1,10 +1,9 @@
 /* rpc_stream.c - carries the messages of a streaming call, such as Watch or LeaseKeepAlive, over
  * gRPC or the JSON gateway.
  *
- * A stream's callbacks run when input arrives, output drains, the node completes a request, or an
- * error occurs.  They never call the stream's handler directly.  They only start the stream's
- * timer, which then runs run_pending.  So the handler never runs recursively, and the stream is
- * never freed while the handler uses it.
+ * The code that implements the call (its handler) always runs from a timer, in run_pending.  Events
+ * such as new input or an error only start that timer.  So the handler never runs recursively, and
+ * the stream is never freed while the handler uses it.
  *
  * In the JSON gateway, all of the client's messages are in the request's body, and each response is
  * one line of a chunked HTTP response. */
@@ -63,10 +62,9 @@ struct rpc_stream {
     /* Holds the message that stream_receive has decoded last.  The next call of stream_receive
      * clears the arena. */
     struct arena input;
-    /* `first_taken` is false while the call's first message still waits in `rpc->request` for
-     * stream_receive to return it.  `input_ended` is true once stream_receive has found that no
-     * more messages will come. */
-    bool first_taken, input_ended;
+    /* True until stream_receive has returned the call's first message, `rpc->request`. */
+    bool first_is_pending;
+    bool input_ended;  /* True once stream_receive has found that no more messages will come. */
     unsigned received; /* The number of messages received in this loop iteration. */
     bool closing;
     struct rpc_error error;
@@ -243,8 +241,8 @@ void *stream_receive(struct call *call)
     arena_clear(&stream->input);
     if (stream_is_behind(call))
         return NULL;
-    if (!stream->first_taken) {
-        stream->first_taken = true;
+    if (stream->first_is_pending) {
+        stream->first_is_pending = false;
         return rpc->request;
     }
     stream->received++;
@@ -421,7 +419,7 @@ void stream_open(struct call *call, const struct stream_events *events)
     struct rpc *rpc = call->rpc;
     struct rpc_stream *stream = arena_take(&rpc->arena, sizeof *stream);
     rpc->stream = stream;
-    *stream = (struct rpc_stream){ .events = events, .first_taken = rpc->request == NULL };
+    *stream = (struct rpc_stream){ .events = events, .first_is_pending = rpc->request != NULL };
     stream->run_event = http_event_new(worker->base, PRIORITY_LOWEST, -1, 0, run_pending, call);
     TAILQ_INIT(&stream->children);
     rpc->on_failure = close_soon;

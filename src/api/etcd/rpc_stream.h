@@ -14,9 +14,9 @@
 #include <src/api/etcd/etcd.pb-c.h>
 
 struct stream_events {
-    /* Lets the handler receive and send.  It runs after stream_open, after stream_wake, when the
-     * client has sent or read something, and possibly at other times.  It does not run while
-     * stream_is_behind returns true. */
+    /* The callback in which the handler receives and sends messages.  It runs after stream_open,
+     * after stream_wake, when the client has sent or read something, and possibly at other times.
+     * It never runs while stream_is_behind returns true. */
     void (*ready)(struct call *call);
     /* Runs just before the call and its child calls are freed.  May be NULL. */
     void (*closed)(struct call *call);
@@ -38,8 +38,8 @@ void stream_wake(struct call *call);
 void stream_wake_after(struct call *call, unsigned ms);
 
 /* Returns the client's next message; the first call returns `rpc->request`.  The message is valid
- * until this function is called again.  Returns NULL if no message can be taken now.  The stream's
- * `ready` callback runs when one can. */
+ * until this function is called again.  Returns NULL if no message is available yet.  Try again in
+ * the next `ready` callback. */
 void *stream_receive(struct call *call);
 /* Returns true if the client has finished sending, and stream_receive has returned all of its
  * messages. */
@@ -59,8 +59,9 @@ bool stream_fits(struct call *call, size_t size);
  * the protobuf size of the whole message.  Check stream_fits first, and send no other message until
  * this one is complete. */
 void stream_write(struct call *call, uint64_t message_size, encode_fn *encode, const void *arg);
-/* Use these instead of encode_open and encode_close for the outermost message of a stream that has
- * many responses.  In JSON they add the gateway's wrapper {"result": ...} and a line feed. */
+/* In a stream of many responses, begin and end each response with these functions instead of
+ * encode_open and encode_close.  In JSON they wrap the response in {"result": ...} and add a
+ * line feed, as etcd's JSON API does. */
 void stream_encode_open(struct encoder *encoder, const ProtobufCMessage *message);
 void stream_encode_close(struct encoder *encoder);
 

@@ -51,8 +51,8 @@ static int compare(const void *a, const void *b, void *sorter)
     return sorter_compare(((struct sorter *)sorter)->request, a, b);
 }
 
-/* Sorts `sorter->items`, and keeps only the first items, until their size reaches `bytes` or their
- * number reaches `sorter->limit`.  At least one item is kept. */
+/* Sorts `sorter->items`.  Then keeps items from the front until there are `sorter->limit` of them,
+ * or until their total size has reached `bytes`. */
 static void sort_and_truncate(struct sorter *sorter, size_t bytes)
 {
     struct kv_page unsorted = sorter->items;
@@ -65,7 +65,7 @@ static void sort_and_truncate(struct sorter *sorter, size_t bytes)
     qsort_r(items, n, sizeof *items, compare, sorter);
     sorter->items = (struct kv_page){ 0 };
     do {
-        sorter->last_at = sorter->items.size;
+        sorter->cutoff_at = sorter->items.size;
         kv_page_add(&sorter->items, &items[kept]);
         kept++;
     } while (kept < n && kept < sorter->limit && sorter->items.size < bytes);
@@ -78,7 +78,7 @@ static void sort_and_truncate(struct sorter *sorter, size_t bytes)
 void sorter_add(struct sorter *sorter, const struct kv_item *item)
 {
     struct kv_item last;
-    size_t at = sorter->last_at;
+    size_t at = sorter->cutoff_at;
     if (sorter->truncated && kv_page_next(&sorter->items, &at, &last) &&
         sorter_compare(sorter->request, item, &last) > 0)
         return;

@@ -19,14 +19,15 @@ struct sorter {
      * item, however large. */
     size_t bytes_max;
 
-    /* The items that sort first among those added so far, and their number.  They are in order only
-     * after sorter_finish.  The caller frees `items`. */
+    /* The `n` items kept so far.  They are in order only after sorter_finish.  The caller frees
+     * `items`. */
     struct kv_page items;
     uint64_t n;
-    /* True once items have been discarded.  `last_at` is then the byte offset in `items` of the
-     * last item that was kept, and sorter_add ignores any item that sorts after that item. */
+    /* True once items have been discarded. */
     bool truncated;
-    size_t last_at;
+    /* If `truncated` is set, sorter_add ignores anything that sorts after the item at this byte
+     * offset in `items`. */
+    size_t cutoff_at;
 };
 
 /* Compares two items in the request's sort order, like strcmp.  Ties are broken by key, in

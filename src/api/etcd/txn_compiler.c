@@ -11,9 +11,9 @@
  *
  * A write with `prev_kv` becomes a read followed by the write.
  *
- * The state machine returns data only for a read of a single small key.  For any other read, it
- * returns the position in the history at which the read ran.  range_read.c then reads the keys at
- * that position while the response is being sent. */
+ * The state machine executes a read itself only if it is for a single small key.  For any other
+ * read, it just reports which version of the store the read must see.  range_read.c reads the keys
+ * from that version while the response is being sent. */
 #include "txn_compiler.h"
 
 #include "message.h"
@@ -105,8 +105,8 @@ static struct rpc_error compile_range(struct program *program, const Etcd__Range
 
 static struct rpc_error compile_guard(struct program *program, const Etcd__Compare *c)
 {
-    /* The enums of etcd's Compare message index these arrays: c->result indexes `relations`, and
-     * c->target indexes `aspects` and `numbers`. */
+    /* These arrays are in the order of etcd's enum values: `relations` for c->result, and the other
+     * two for c->target. */
     const enum kv_relation relations[] = { RELATION_EQ, RELATION_GT, RELATION_LT, RELATION_NE };
     const enum kv_aspect aspects[] = { ASPECT_VERSION, ASPECT_CREATE_REVISION, ASPECT_REVISION,
                                        ASPECT_VALUE, ASPECT_LEASE };
@@ -150,46 +150,44 @@ static bool covers(const struct write *write, struct slice key)
                                            : slice_equal(write->op->key, key);
 }
 
-/* Returns true if the key range of `write` ends at or after the end of the key range of `other`.
- * For example, [b, f) extends as far as [a, d), but [b, c) does not.  `write` must not begin before
- * `other`.
+/* Compares the key ranges of two writes.  Returns true if the range of `write` extends to a higher
+ * key than the range of `earlier`, or if `earlier` is NULL.  If both ranges end at the same key,
+ * the result is unspecified.
  *
- * Also returns true if `other` is NULL.  A single key or an empty range that lies inside `other`
- * always gives false. */
-static bool extends_as_far(const struct write *write, const struct write *other)
+ * The range of `write` must not begin at a lower key than the range of `earlier`. */
+static bool ends_later(const struct write *write, const struct write *earlier)
 {
     const struct kv_op *op = write->op;
-    if (other == NULL || !covers(other, op->key))
+    if (earlier == NULL || !covers(earlier, op->key))
         return true;
-    if (op->scope == SCOPE_KEY || !covers(write, op->key))
+    bool is_nonempty_range = op->scope != SCOPE_KEY && covers(write, op->key);
+    if (!is_nonempty_range)
         return false;
-    return op->end.size == 0 || !covers(other, op->end);
+    bool is_unbounded = op->end.size == 0;
+    return is_unbounded || !covers(earlier, op->end);
 }
 
-/* An etcd transaction is a list of requests.  Returns true if one request puts a key that another
- * request puts or deletes.
- *
- * The function sorts the writes by their first key, and visits them in that order.  A put conflicts
- * if its key lies in the key range of an already visited write from another request.  All visited
- * ranges begin at or before that key, so it is enough to check the range that ends last. */
+/* Returns true if a key is put by one RequestOp of a transaction, and put or deleted by another.
+ * Sorts `writes` by their first keys. */
 static bool writes_twice(struct write *writes, size_t n)
 {
-    /* Among the writes visited so far, furthest[0] is the one whose key range ends last.
-     * furthest[1] is the same, but ignores all writes from the request of furthest[0].  A put from
-     * that request is checked against furthest[1], because a request cannot conflict with
-     * itself. */
-    const struct write *furthest[2] = { NULL, NULL };
+    /* The write that ends at the highest key so far.  The loop goes in key order, so a key that is
+     * past the end of this write is past the end of all earlier writes too. */
+    const struct write *furthest = NULL;
+    /* Like `furthest`, but ignoring the writes that come from the same RequestOp as `furthest`. */
+    const struct write *runner_up = NULL;
     qsort(writes, n, sizeof *writes, by_key);
     for (const struct write *write = writes; write < writes + n; write++) {
-        bool is_same_request = furthest[0] != NULL && furthest[0]->request == write->request;
-        const struct write *other = is_same_request ? furthest[1] : furthest[0];
+        bool is_same_request = furthest != NULL && furthest->request == write->request;
+        /* Only writes from different RequestOps can conflict. */
+        const struct write *other = is_same_request ? runner_up : furthest;
         if (write->op->type == KV_SET && other != NULL && covers(other, write->op->key))
             return true;
-        if (extends_as_far(write, furthest[0])) {
-            furthest[1] = other;
-            furthest[0] = write;
-        } else if (!is_same_request && extends_as_far(write, furthest[1])) {
-            furthest[1] = write;
+        if (ends_later(write, furthest)) {
+            runner_up = other;
+            furthest = write;
+        } else if (!is_same_request && ends_later(write, runner_up)) {
+            runner_up = write;
         }
     }
     return false;
@@ -325,9 +323,10 @@ static struct response_part *add_message(struct cursor *at, struct response_part
     return response_add(at->call, parent, field, message);
 }
 
-/* Adds the keys that the operation at->ops[at->next] has read to the response, in `field` of
- * `part`.  `request` gives the filters, order and limit.  `request` is NULL if the read only
- * fetches the previous values (`prev_kv`) for a put or a delete. */
+/* Consumes the result of one read operation from `at`.  Adds the key-value pairs in that result to
+ * the response, as the field `field` of `part`.
+ *
+ * `request` gives the filters, order and limit.  Pass NULL to add all pairs, as for `prev_kv`. */
 static void add_read(struct cursor *at, struct response_part *part, const char *field,
                      const Etcd__RangeRequest *request)
 {

@@ -26,8 +26,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Returns true if the query has `exclude=NAME` for this check or alarm.  As in etcd, unknown names
- * in the query are ignored, because the probe may have been written for another version. */
+/* Returns true if the URL's query has `exclude=<name>`.  `name` is the name of a health check or of
+ * an alarm, and may be NULL.  As in etcd, excluding an unknown name is not an error, because the
+ * client may have been written for another version. */
 static bool is_excluded(const struct call *call, const char *name)
 {
     return name != NULL && http_request_query_has(call->http, "exclude", name);
@@ -40,22 +41,23 @@ struct fault {
     const char *code, *why;
 };
 
-/* Returns true if `obstacle`, a reason why the node does not serve clients, makes /health fail.
- * /health tolerates the obstacle in three cases:
- *   - The node is not meant to serve clients, for example because it is a witness.
- *   - The query's `exclude` parameter names the etcd alarm that corresponds to the obstacle.
- *   - The query has `serializable`, and the node is only waiting for other members.  Operators
- *     use that query to decide when to restart a node, and a restart would not end the wait. */
+/* Returns true if `obstacle`, a reason why the node does not serve clients, makes /health fail. */
 static bool fails_health(const struct call *call, const struct obstacle *obstacle)
 {
-    return !obstacle->is_permanent && !is_excluded(call, obstacle->etcd_alarm) &&
-           !(obstacle->is_waiting && call->parameters.serializable);
+    /* A node that is configured never to serve clients, such as a witness, is not faulty. */
+    if (obstacle->is_permanent)
+        return false;
+    if (is_excluded(call, obstacle->etcd_alarm))
+        return false;
+    /* Operators restart a node when /health?serializable fails.  A restart does not help a node
+     * that is only waiting for other members, so let such a node pass. */
+    return !(obstacle->is_waiting && call->parameters.serializable);
 }
 
 /* Returns why the node is unhealthy, or a zeroed struct if it is healthy.  If there are several
  * reasons, returns the first of these:
- *   1. A problem in the node's status, such as a missing leader, which explains the most.
- *   2. The error of the health check's test read, `call->op.err`.
+ *   1. A problem in the node's status, such as a missing leader.
+ *   2. The error of the health check's test read, `call->op.err`, which is often a symptom of 1.
  *   3. A lack of space for new data, although the node still serves reads. */
 static struct fault find_fault(const struct call *call)
 {

@@ -219,19 +219,13 @@ static void write_waiting(struct json *out, const struct node_cluster *cluster)
     json_close(out, ']');
 }
 
-/* Writes the state of this node's links to other nodes.  "receiving" is true while a large message
- * is arriving.  "unreachable" lists the members that this node cannot connect to, and
- * "narrow_links" those that only small packets reach.
- *
- * After a restore or a recovery, this node may have met a node of a second cluster.  That node's
- * address is written as "newer_cluster_at" if the second cluster was made from ours, and otherwise
- * as "other_cluster_at". */
 static void write_links(struct json *out, const struct node_cluster *cluster)
 {
     bool receiving = false;
     for (uint32_t i = 0; i < cluster->n; i++)
         receiving = receiving || cluster->at[i].receiving;
-    json_bool(out, "receiving", receiving);
+    json_bool(out, "receiving", receiving); /* True while a large message is arriving. */
+    /* The members that this node cannot connect to. */
     json_open(out, "unreachable", '[');
     for (uint32_t i = 0; i < cluster->n; i++) {
         const struct node_member *member = &cluster->at[i];
@@ -246,6 +240,8 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
         json_close(out, '}');
     }
     json_close(out, ']');
+    /* List the members that this node can reach only with small packets (`narrow`), or only with
+     * small messages (`blocked`). */
     json_open(out, "narrow_links", '[');
     for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++) {
         if (!at->narrow && !at->blocked)
@@ -256,12 +252,15 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
         json_close(out, '}');
     }
     json_close(out, ']');
+    /* After `holdfast restore` or `holdfast recover`, a member's address may be in use by a second
+     * cluster.  That cluster is "newer" if it was restored or recovered from our data. */
     if (cluster->other.raft_addr[0] != '\0')
         json_text(out, cluster->other.is_newer ? "newer_cluster_at" : "other_cluster_at",
                   cluster->other.raft_addr);
 }
 
-/* Lists the nodes that still have the data of an earlier cluster at this cluster's addresses. */
+/* If most members lose their disks, they may restart as a new, empty cluster.  Lists the
+ * "survivors": the nodes that did not lose their disks, and still have the old cluster's data. */
 static void write_survivors(struct json *out, const struct node_cluster *cluster)
 {
     if (cluster->n_survivors == 0)

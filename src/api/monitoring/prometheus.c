@@ -115,7 +115,8 @@ static void put_table(FILE *out, const char *prefix, const struct metric *table,
 
 static void put_requests(FILE *out, const struct api *api, const struct collected *collected)
 {
-    begin(out, "holdfast_http_requests_total", "counter", "Requests by route and status class.");
+    begin(out, "holdfast_http_requests_total", "counter",
+          "Number of HTTP requests that this node has answered.");
     for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++) {
         uint64_t classes[6] = { 0 };
         for (size_t slot = 0; slot < STATUS_SLOTS; slot++)
@@ -124,7 +125,8 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
             fprintf(out, "holdfast_http_requests_total{route=\"%s\",code=\"%dxx\"} %" PRIu64 "\n",
                     reply_row_name(api, i), class, classes[class]);
     }
-    begin(out, "holdfast_http_responses_total", "counter", "Responses by status.");
+    begin(out, "holdfast_http_responses_total", "counter",
+          "Number of HTTP responses that this node has sent.");
     for (size_t slot = 0; slot < STATUS_SLOTS && reply_statuses[slot] != 0; slot++) {
         uint64_t n = 0;
         for (size_t i = 0; i < api->n_routes + OTHER_ROWS; i++)
@@ -139,7 +141,7 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
         fprintf(out, "holdfast_http_errors_total{error=\"%s\"} %" PRIu64 "\n",
                 err_name((enum err)err), collected->errors[err]);
     begin(out, "holdfast_http_request_seconds", "histogram",
-          "Time from a complete request to its response.");
+          "Time that this node takes to respond after it has received a whole request.");
     for (size_t i = 0; i < ROUTE_CLASSES; i++) {
         char label[32];
         snprintf(label, sizeof label, "kind=\"%s\",", route_class_names[i]);
@@ -151,7 +153,8 @@ static void put_requests(FILE *out, const struct api *api, const struct collecte
 
 static void put_messages(FILE *out, const struct node_stats *stats)
 {
-    begin(out, "holdfast_raft_messages_total", "counter", "Raft messages by type and direction.");
+    begin(out, "holdfast_raft_messages_total", "counter",
+          "Number of Raft messages that this node has sent or received.");
     for (int type = 0; type < RAFT_MSG_TYPES; type++) {
         const char *name = raft_msg_type_name((enum raft_msg_type)type);
         fprintf(out,
@@ -178,7 +181,7 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
     bool has_revision = node_status_has_revision(status);
     struct alarm alarms[ALARMS];
 
-    begin(out, "holdfast_info", "gauge", "This node.");
+    begin(out, "holdfast_info", "gauge", "Always 1, with labels that identify this node.");
     fputs("holdfast_info{name=\"", out);
     put_label(out, api->identity.name);
     fprintf(out, "\",id=\"%016" PRIx64 "\",cluster=\"%016" PRIx64 "\",version=\"%s\"} 1\n",
@@ -192,14 +195,14 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
     put_gauge(out, "holdfast_lag_entries", saturating_sub(status->leader_commit, status->applied),
               "Entries that the leader has committed and this node has not applied.");
     put_gauge(out, "holdfast_catching_up", status->catching_up,
-              "1 until this node has caught up after its start.");
+              "Whether this node is still catching up after its start (1) or has caught up (0).");
     put_gauge(out, "holdfast_space_low", status->space_low,
               "1 if the quota or this node's disk will soon refuse writes.");
     put_gauge(out, "holdfast_revision", has_revision ? status->revision : UNKNOWN,
               "Revision of the store; NaN while catching up.");
     put_gauge(out, "holdfast_keys", has_revision ? status->keys : UNKNOWN,
               "Number of keys; NaN while catching up.");
-    begin(out, "holdfast_alarm", "gauge", "1 while this node raises the alarm.");
+    begin(out, "holdfast_alarm", "gauge", "Whether this node is raising an alarm (1) or not (0).");
     alarms_of(api, status, alarms);
     for (int i = 0; i < ALARMS; i++)
         fprintf(out, "holdfast_alarm{alarm=\"%s\"} %d\n", alarms[i].name, alarms[i].is_raised);
@@ -208,7 +211,7 @@ static void put_status(FILE *out, const struct api *api, const struct collected 
 static void put_limits(FILE *out)
 {
     begin(out, "holdfast_limit_reached_total", "counter",
-          "Times that a limit turned a client away.");
+          "Number of times that this node has refused a client because a limit was reached.");
     for (enum overload limit = 0; limit < OVERLOAD_COUNT; limit++) {
         struct overload_report report = overload_report(limit);
         fprintf(out, "holdfast_limit_reached_total{limit=\"%s\"} %" PRIu64 "\n", report.name,
@@ -230,17 +233,16 @@ static uint64_t member_lag(const struct collected *collected, raft_id id)
 static void put_members(FILE *out, const struct collected *collected)
 {
     const struct node_cluster *cluster = &collected->cluster;
-    begin(out, "holdfast_members", "gauge", "Members of the cluster by kind.");
+    begin(out, "holdfast_members", "gauge", "Number of members in the cluster.");
     uint32_t voters = 0;
     for (uint32_t i = 0; i < cluster->n; i++)
         if (cluster->at[i].voter)
             voters++;
     fprintf(out, "holdfast_members{kind=\"voter\"} %u\nholdfast_members{kind=\"learner\"} %u\n",
             voters, cluster->n - voters);
-    put_gauge(
-        out, "holdfast_voters_may_fail",
-        collected->has_progress ? collected->view.may_fail : UNKNOWN,
-        "How many more voters may fail, by their health and links; NaN except on the leader.");
+    put_gauge(out, "holdfast_voters_may_fail",
+              collected->has_progress ? collected->view.may_fail : UNKNOWN,
+              "Number of additional voters that can fail without stopping the cluster.");
 }
 
 static void put_by_member(FILE *out, const struct node_cluster *cluster, const double *values,
@@ -269,20 +271,19 @@ static void put_member_health(FILE *out, const struct collected *collected)
         ahead[i] = (double)member->clock_ahead_ms / 1e3;
     }
     put_by_member(out, cluster, silence, "holdfast_member_silence_seconds",
-                  "Time since this node last heard from a member; +Inf: never.");
+                  "Time since this node last heard from a member.");
     put_by_member(out, cluster, acknowledge, "holdfast_member_acknowledge_seconds",
-                  "How long a member takes to acknowledge entries, smoothed; only on the leader.");
+                  "Time that a member takes to confirm that it has stored new writes.");
     put_by_member(out, cluster, can_lead, "holdfast_member_can_lead",
-                  "1 if a member leads, or could take over now.");
-    put_by_member(
-        out, cluster, lag, "holdfast_member_lag_entries",
-        "Entries of the leader's log that a member has not acknowledged; only on the leader.");
+                  "Whether a member is the leader or could become the leader now (1) or not (0).");
+    put_by_member(out, cluster, lag, "holdfast_member_lag_entries",
+                  "Number of log entries by which a member is behind the leader.");
     put_by_member(out, cluster, round_trip, "holdfast_member_round_trip_seconds",
-                  "Round trip to a member, the best of the last five; 0: it does not answer.");
+                  "Network round-trip time from this node to a member.");
     put_by_member(out, cluster, ahead, "holdfast_member_clock_ahead_seconds",
-                  "Lower bound on how far a member's clock is ahead of this node's.");
+                  "Difference between a member's clock and this node's clock.");
     begin(out, "holdfast_member_degraded", "gauge",
-          "1 while a member reports that its disk, network or clock is bad.");
+          "Whether a member reports a problem with its disk, network or clock (1) or not (0).");
     for (const struct node_member *member = cluster->at; member < cluster->at + cluster->n;
          member++)
         for (int i = 0; i < DEGRADATIONS; i++) {
@@ -299,7 +300,7 @@ static void put_peer_failures(FILE *out, const struct collected *collected)
 {
     const struct node_cluster *cluster = &collected->cluster;
     begin(out, "etcd_network_peer_sent_failures_total", "counter",
-          "Status reports, about one a second, that a silent member has not answered.");
+          "Number of status messages from this node that an unreachable member has not answered.");
     for (uint32_t i = 0; i < cluster->n; i++)
         if (cluster->at[i].id != collected->status.id)
             fprintf(out, "etcd_network_peer_sent_failures_total{To=\"%" PRIx64 "\"} %" PRIu64 "\n",
@@ -360,7 +361,8 @@ static void put_methods(FILE *out, const struct collected *collected)
         if (labels[i][0] != '\0')
             fprintf(out, "grpc_server_started_total{%.*s} %" PRIu64 "\n",
                     (int)strlen(labels[i]) - 1, labels[i], counts[i].started);
-    begin(out, "grpc_server_handled_total", "counter", "Calls of etcd's API that have ended.");
+    begin(out, "grpc_server_handled_total", "counter",
+          "Number of calls to etcd's API that this node has finished.");
     for (size_t i = 0; i < n; i++)
         for (size_t code = 0; labels[i][0] != '\0' && code < GRPC_CODES; code++)
             fprintf(out, "grpc_server_handled_total{grpc_code=\"%s\",%.*s} %" PRIu64 "\n",

@@ -36,7 +36,6 @@ static void write_histogram(struct json *out, const char *name, const struct his
     json_close(out, '}');
 }
 
-/* Writes a JSON member for each row of metrics_table that belongs to this section. */
 static void write_section(struct json *out, const char *section, const struct collected *collected)
 {
     for (size_t i = 0; i < metrics_n; i++) {

@@ -27,10 +27,7 @@ void spans_begin(struct call *call)
 }
 
 /* Adds a child span for each stage of a write.  `took_us` is the duration of the whole write.  The
- * tracer expects each time as microseconds before now.
- *
- * The followers alone can commit an entry, so the leader may still be writing the entry to its own
- * log.  In that case, the "log" span is cut off at the present time. */
+ * tracer expects each time as microseconds before now. */
 static void add_stages(struct tracer *tracer, const struct trace_context *of,
                        const struct write_timing *timing, uint64_t took_us)
 {
@@ -39,6 +36,8 @@ static void add_stages(struct tracer *tracer, const struct trace_context *of,
         return;
     uint64_t since_proposal_us = took_us - timing->queue_us;
     uint64_t since_commit_us = took_us - until_commit_us;
+    /* If the followers were faster, the leader may still be writing the committed entry to its own
+     * log.  In that case, end the "log" span now. */
     bool is_logged = timing->log_us > 0 && timing->log_us < since_proposal_us;
     uint64_t since_logged_us = is_logged ? since_proposal_us - timing->log_us : 0;
     tracer_add_child(tracer, of, "queue", took_us, since_proposal_us);

@@ -48,16 +48,14 @@ static void write_listed(struct json *out, const struct kv_op *op, const struct 
     json_bool(out, "more", result->more);
 }
 
-/* Writes the single item that a get, an append or a pop returns.
- *
- * A pop with `op->to` set does not delete the item, but marks it as taken by creating a "claim" key
- * under the prefix `op->to`.  `result->value` then has two entries: first the claim key, and then
- * the item. */
+/* Writes the result of a get, or of an append to or a pop from a queue. */
 static void write_item(struct json *out, const struct kv_op *op, const struct kv_result *result)
 {
     struct slice items = result->value;
     struct kv_item item;
 
+    /* A pop with `op->to` leaves the item in the queue, and reserves it by creating a "claim" key
+     * under that prefix.  The result lists the claim key before the item. */
     if (op->type == KV_POP && op->to.size > 0 && kv_items_next(&items, &item)) {
         json_bytes(out, "claim", item.key);
         json_u64(out, "claim_revision", item.revision);
@@ -124,10 +122,9 @@ static void batch_reply(struct call *call)
     struct command command;
     struct json out;
 
-    /* When a client closes its sending side, the node cancels that client's waiting write, and
-     * reports ERR_OVERLOADED.  The client may still read the response, and would think that the
-     * node is overloaded.  So report the real reason. */
-    if (op_waits(&call->op) && call->hung_up && call->op.err == ERR_OVERLOADED &&
+    /* A request with ?wait= is cancelled if the client half-closes its connection.  The error code
+     * is then ERR_OVERLOADED, which is misleading, so explain the cause in the message. */
+    if (op_waits_for_condition(&call->op) && call->hung_up && call->op.err == ERR_OVERLOADED &&
         call->op.outcome == OUTCOME_NOT_APPLIED) {
         call_fail_outcome(call, OUTCOME_NOT_APPLIED, ERR_OVERLOADED,
                           "keep both directions of the connection open until the response arrives",
@@ -178,14 +175,15 @@ static bool has_pop(const struct kv_op *ops, uint32_t n)
     return false;
 }
 
-/* `has_condition` is true if the program has something to wait for: a comparison in a transaction,
- * or a pop in a batch.  Any other program is applied at once, even with ?wait=. */
-static void submit_program(struct call *call, struct blob *program, bool has_condition)
+/* Submits `command`, an encoded batch or transaction.  `has_condition` is true if the command has a
+ * comparison or a pop.  Only such a command can wait (?wait=) for its comparisons to become true,
+ * or for a key to pop. */
+static void submit_command(struct call *call, struct blob *command, bool has_condition)
 {
-    if (call->parameters.wait_ms != 0 && has_condition && program != NULL)
-        call_write_when_ready(call, program, batch_reply);
+    if (call->parameters.wait_ms != 0 && has_condition && command != NULL)
+        call_write_when_ready(call, command, batch_reply);
     else
-        call_write(call, program, batch_reply);
+        call_write(call, command, batch_reply);
 }
 
 void batch_post(struct call *call)
@@ -205,7 +203,7 @@ void batch_post(struct call *call)
         is_parsed = tree != NULL && batch_read(tree, ops, &n, &problem);
     }
     if (is_parsed && operations_fit(call, n, &problem))
-        submit_program(call, command_encode_program(ops, n), has_pop(ops, n));
+        submit_command(call, command_encode_program(ops, n), has_pop(ops, n));
     else
         call_fail_example(call, &problem, example);
     cJSON_Delete(tree);
@@ -225,7 +223,7 @@ void txn_post(struct call *call)
         call->is_txn = true;
         call->n_if = txn.n_if;
         call->n_then = txn.n_then;
-        submit_program(call, command_encode_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else),
+        submit_command(call, command_encode_txn(txn.ops, txn.n_if, txn.n_then, txn.n_else),
                        txn.n_if > 0);
     } else {
         call_fail_example(call, &problem, example);

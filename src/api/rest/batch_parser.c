@@ -233,7 +233,6 @@ static bool read_claim(struct reading *r, struct kv_op *op)
                        "%sneither of \"prefix\" and \"to\" may begin with the other", r->where);
 }
 
-/* Reads the members "match" and "delimiter" of a list. */
 static bool read_list_filters(struct reading *r, struct kv_op *op)
 {
     bool has_match = has_either(r, MEMBER_MATCH), has_delimiter = has_either(r, MEMBER_DELIMITER);

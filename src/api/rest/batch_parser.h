@@ -12,9 +12,11 @@
 
 struct cJSON;
 
-/* Parses the body of POST /batch into `ops`, which has space for BATCH_OPS_MAX operations, and sets
- * *n to their number.  Keys and values are checked against limits.h, and point into `tree`.  Read a
- * tree only once, because base64 is decoded in place. */
+/* Parses the body of POST /batch into `ops`, and sets *n to the number of operations.  `ops` must
+ * have space for BATCH_OPS_MAX.  Enforces the size limits in limits.h.
+ *
+ * The keys and values in `ops` point into `tree`.  Call this function only once per tree, because
+ * it decodes base64 in place. */
 bool batch_read(const struct cJSON *tree, struct kv_op *ops, uint32_t *n, struct problem *problem);
 
 /* A faster batch_read that needs no cJSON tree.  It handles only sets, gets and deletes without

@@ -12,9 +12,12 @@
 #include <holdfast/slice.h>
 #include <holdfast/statemachine_reads.h>
 
-/* A cursor is the URL-safe base64 of these fields: a format version (1 byte), a checksum of the
- * query (8 bytes), the list's revision (8 bytes), the last key of the page, and a checksum (8
- * bytes). */
+/* A cursor is the URL-safe base64 of these fields:
+ *   - the format version (1 byte)
+ *   - the query's checksum, from cursor_digest (8 bytes)
+ *   - the revision at which the list is read (8 bytes)
+ *   - the last key of the page
+ *   - a checksum of all the preceding bytes (8 bytes) */
 enum {
     CURSOR_BYTES_MAX = 1 + 8 + 8 + KEY_SIZE_MAX + 8,
     CURSOR_TEXT_MAX = (CURSOR_BYTES_MAX + 2) / 3 * 4,
@@ -30,7 +33,6 @@ uint64_t cursor_digest(uint64_t cluster, const struct list_query *query);
 size_t cursor_encode(uint64_t digest, uint64_t revision, struct slice last_key,
                      char out[CURSOR_TEXT_MAX]);
 
-/* Encodes a cursor and writes it as the JSON member "cursor". */
 void cursor_write(struct json *out, uint64_t digest, uint64_t revision, struct slice last_key);
 
 /* Decodes the pagination cursor `text`.  Sets *revision to the revision at which the list is read.

@@ -22,7 +22,6 @@ enum json_type {
     JSON_ANY
 };
 
-/* The name and the type of one member that an object may have. */
 struct json_member_spec {
     const char *name;
     enum json_type type;

@@ -129,7 +129,8 @@ struct saved_get {
 static void on_ttl_read(struct call *call)
 {
     struct saved_get *saved = call->ctx;
-    /* ERR_NO_LEASE means that the lease expired just after the read, so the remaining time is 0. */
+    /* ERR_NO_LEASE means that the lease expired just after the key was read.  The node has then set
+     * `remaining_ms` to 0, which is the right answer. */
     bool known = call->op.err == OK || call->op.err == ERR_NO_LEASE;
     call->op.credential = saved->credential;
     call->op.identity = saved->identity;
@@ -144,8 +145,8 @@ static void query_ttl(struct call *call)
     *saved = (struct saved_get){ op->get.item, op->get.lease, op->credential, op->identity };
     saved->item.value = slice_of(saved->value, op->get.item.value.size);
     slice_copy(saved->value, op->get.item.value);
-    /* Query the lease with the node's credential instead of the client's.  The client may read the
-     * key, so it may also know when the key expires. */
+    /* Permission to read a key includes seeing when it expires.  So query the lease with the node's
+     * own credential, which needs no further permission. */
     op->credential = (struct credential){ .kind = CREDENTIAL_NODE };
     call_prepare(call, OP_KEEPALIVE)->keepalive =
         (struct keepalive_op){ .lease = saved->item.lease, .query_only = true };

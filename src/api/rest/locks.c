@@ -1,21 +1,18 @@
 /* locks.c - the handlers of /locks, which take, show and release a lock.
  *
- * POST /locks/{lock} grants a new lease, and adds a key with that lease to the lock's queue
- * (lock_queue.h).  The create revision of this key orders the queue, and is also the lock's fencing
- * token.  This node renews the lease while the client waits.  If the node dies, the lease expires
- * and the queue moves on.
+ * POST /locks/{lock} grants a new lease, and adds an entry to the lock's queue (lock_queue.h).  The
+ * entry is a key with that lease.  Its create revision orders the queue, and is also the lock's
+ * fencing token.  This node renews the lease while the client waits.  If the node dies, the lease
+ * expires and the queue moves on.
  *
- * With ?limit=N, the N oldest keys hold the lock, which makes it a semaphore.  The limit is not
- * stored, so GET /locks/{lock} also needs it to tell the holders from the waiters.
+ * With ?limit=N, the N oldest entries hold the lock, which makes it a semaphore.  N is not stored,
+ * so a client must also pass ?limit=N to GET /locks/{lock}.
  *
- * Requests with the same Idempotency-Key get the same lease, and so share one place in the queue.
- * They may run at once, for example an original request and its retry.  Ending the lease would
- * delete the key in the queue, on which the other request may rely.  So when such a request fails,
- * it never ends a lease that still has that key.
+ * Requests with the same Idempotency-Key share one lease and one entry.  So a retry keeps the
+ * client's place in the queue, and a request that fails must leave the lease for the retry.
  *
- * To leave the queue, a client repeats its request with the same Idempotency-Key, but without
- * ?wait=.  If the client cannot have the lock yet, that request gives up at once and deletes the
- * key in the queue. */
+ * A retry without ?wait= ends the wait at once.  The client gets the lock if its turn has come, and
+ * otherwise leaves the queue. */
 #include "locks.h"
 
 #include "../call.h"
@@ -180,10 +177,9 @@ static void await_retry(struct call *call);
  * client's lease, because the client may still retry later with the same lease. */
 static void dequeue_unless_retried(struct call *call)
 {
-    /* The wait for the retry was cut short: the HTTP server has closed the client's old connection,
-     * which cancels `call->op`, the watch with which await_retry waits.  Start the wait again, so
-     * that the client gets the full time to retry. */
     if (call->op.cancelled) {
+        /* The client's disconnect has cancelled the watch that await_retry uses as its timer.  The
+         * client's time to retry is not up yet, so start that watch again. */
         await_retry(call);
         return;
     }
@@ -266,9 +262,9 @@ static void grant_lease(struct call *call)
     call_write(call, command_encode_lease(&lease), on_lease_granted);
 }
 
-/* Continues a lock request without ?wait=, after the lock's queue has been read.  If the lock is
- * free, grants a lease for the client.  Otherwise reads the holder's key, and refuses the
- * request.  Checking first means that a refused request writes nothing to the Raft log. */
+/* Implements a try-lock (a request that has no ?wait=), once the lock's queue has been read.  If
+ * the lock is taken, refuses the request without writing to the Raft log.  Otherwise begins to take
+ * the lock, whose first step is to create a lease. */
 static void grant_lease_if_free(struct call *call)
 {
     const struct lock_request *lock = call->ctx;
@@ -330,7 +326,7 @@ void lock_take(struct call *call)
 
 /* ---- GET /locks/{lock} */
 
-/* Writes the members that describe a holder, whose key in the lock's queue is `item`. */
+/* Describes one holder of the lock in JSON.  `item` is the holder's key in the lock's queue. */
 static void write_holder(struct json *out, const struct kv_item *item)
 {
     json_bytes(out, "value", item->value);

@@ -1,8 +1,8 @@
 /* prefix_tally.c - finds the prefixes with the most bytes and keys, in one pass over sorted keys.
  *
- * A prefix here is what two adjacent keys have in common, up to the last separator such as '/' or
- * ':'.  So "/a/b/1", "/a/b/2" and "/a/c" have the prefixes "/a/b/" and "/a/".  "/" is not counted,
- * because its totals would be the same as those of "/a/".
+ * For example, the keys "/a/b/1", "/a/b/2" and "/a/c" give two prefixes: "/a/b/" with two keys, and
+ * "/a/" with three.  A prefix ends in a separator such as '/' or ':'.  "/" is left out, because it
+ * has the same keys as the longer "/a/".
  *
  * In sorted order, all keys with a given prefix are adjacent.  So only the prefixes of the latest
  * key can still gain keys.  These prefixes are kept on a stack.  When a new key does not start with
@@ -11,6 +11,7 @@
 
 #include <stdlib.h>
 
+/* A prefix of the latest key.  It is "open" because later keys may start with it too. */
 struct open_prefix {
     size_t size;
     /* The running total over all keys, just before this prefix's first key.  Subtracting it from
@@ -35,14 +36,11 @@ static void rank(struct tally_ranking *ranking, struct slice name, struct tally_
     rows[at] = (struct tally_row){ blob_copy(name), sum, score };
 }
 
-/* Pops the prefixes that are longer than `size` bytes from `tally->stack`, and ranks them by their
- * sums.  `size` is the length of the prefix that the new key shares with the previous key.  For
- * example, if "/a/c" follows "/a/b/2", they share "/a/", and "/a/b/" is popped.  Keys arrive in
- * sorted order, so no later key can start with "/a/b/".
+/* Pops the prefixes that are longer than `size` bytes from `tally->stack`, and adds their sums to
+ * the rankings.  Call this when no later key can start with those prefixes.
  *
- * Returns the value that `tally->total` had just before the first key of the last popped prefix, or
- * just before the previous key if nothing was popped.  The caller needs that value to push the
- * shared prefix. */
+ * Returns the sum of all keys that sort before the last prefix popped.  If none was popped, returns
+ * the sum of all keys before `tally->last`. */
 static struct tally_sum close_prefixes(struct prefix_tally *tally, size_t size)
 {
     struct tally_sum before = tally->before_last;
@@ -88,10 +86,15 @@ bool prefix_tally_add(struct prefix_tally *tally, struct slice key, uint32_t val
     if (tally->total.keys == TALLY_KEYS_MAX)
         return false;
     size_t shared = shared_prefix_size(tally, key);
-    struct tally_sum before = close_prefixes(tally, shared);
+    /* If "/a/c" follows "/a/b/2", they share "/a/".  The keys are sorted, so no later key can start
+     * with the longer prefix "/a/b/", and its sums are final. */
+    struct tally_sum total_before_prefix = close_prefixes(tally, shared);
     size_t longest_open = tally->depth > 0 ? tally->stack[tally->depth - 1].size : tally->base_size;
-    if (shared > longest_open)
-        push_prefix(tally, (struct open_prefix){ shared, before });
+    bool is_new_prefix = shared > longest_open;
+    /* A new prefix also covers the keys of the prefixes just popped, or else the previous key.  So
+     * its count starts from the total before those keys. */
+    if (is_new_prefix)
+        push_prefix(tally, (struct open_prefix){ .size = shared, .before = total_before_prefix });
 
     uint64_t bytes = KEY_OVERHEAD + key.size + value_size;
     rank(&tally->by_bytes, key, (struct tally_sum){ 1, bytes }, bytes);

@@ -27,8 +27,8 @@ struct tally_ranking {
 };
 
 struct prefix_tally { /* A zeroed struct prefix_tally is a valid empty tally. */
-    /* The length of the prefix whose keys the client asked to tally.  All keys share that prefix,
-     * so only longer prefixes are ranked. */
+    /* The length of the ?prefix= in the client's request.  All keys start with that prefix, so only
+     * longer prefixes are ranked. */
     size_t base_size;
     struct tally_sum total;
     /* `by_bytes` ranks single keys as well as prefixes.  `by_keys` ranks only prefixes. */

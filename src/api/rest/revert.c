@@ -75,11 +75,11 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     json_init_object(&out);
     json_u64(&out, "revision", call->op.write.result->revision);
     json_u64(&out, "to", result->reverted_to);
-    /* Report the time of the target revision only if that revision is the one that was restored.
-     * The two can differ in a retry.  For example, "15m" ago meant revision 40 in the first
-     * attempt, and means revision 45 now.  The retry returns the stored result for 40, but
-     * `time_ms` is the time of 45. */
-    if (result->reverted_to == reverting->op.as_of)
+    /* `reverting->time_ms` is the time of the revision `op.as_of`.  A retried request gets the
+     * stored result of its first attempt, which may have reverted to another revision.  In that
+     * case, omit the time. */
+    bool is_time_known = result->reverted_to == reverting->op.as_of;
+    if (is_time_known)
         reply_write_time(&out, "time", reverting->time_ms);
     json_u64(&out, "put", result->put);
     json_u64(&out, "deleted", result->deleted);
@@ -97,9 +97,11 @@ static void on_revision_examined(struct call *call)
         call_fail_err(call, ERR_OUT_OF_RANGE, "that revision did not exist yet");
 }
 
-/* Sends the error for a revert that names a compacted or a future revision.  The error message must
- * give the oldest or the latest revision, but the write's result contains neither.  So this
- * function submits a read of the offending revision, and sends that read's error instead. */
+/* Sends the error for a revert that names a compacted or a future revision.
+ *
+ * The error should tell the client which revisions are available, but a failed write does not
+ * report that.  A failed read does.  So this function tries to read at the same revision, which
+ * fails too, and sends the read's error. */
 static void fail_revision(struct call *call)
 {
     const struct reverting *reverting = call->ctx;
@@ -112,8 +114,9 @@ static void fail_revision(struct call *call)
     call_resolve(call, when, on_revision_examined);
 }
 
-/* Reports ERR_NO_SPACE, and marks it as not retryable.  Each attempt at a revert makes the node
- * read all the old values again, so clients must not retry automatically. */
+/* Reports ERR_NO_SPACE, and tells the client not to retry automatically.  Retries would be
+ * expensive: even a revert that fails first reads the old value of every key that it would
+ * restore. */
 static void fail_no_space(struct call *call)
 {
     struct problem problem;

@@ -49,8 +49,8 @@ static const struct json_member_spec members[MEMBERS] = {
     [MEMBER_COUNT] = { "count", JSON_ANY },
 };
 
-/* This table covers the JSON members from MEMBER_VALUE on.  It gives the property of the key that
- * each member compares, and the JSON type of the member's operand. */
+/* A transaction's condition is a JSON object such as {"key":"a","version":3}.  For each field like
+ * "version", this table gives the property of the key to compare, and the field's JSON type. */
 static const struct {
     enum kv_aspect aspect;
     enum json_type type;
@@ -104,9 +104,8 @@ static bool add_comparison(struct reading *r, enum kv_aspect aspect, enum kv_rel
     op->relation = relation;
     op->value = value->text;
     op->number = aspect == ASPECT_NUMBER ? (uint64_t)value->integer : value->count;
-    /* If a prefix has no keys, a comparison such as "all values equal x" is trivially true
-     * (`holds_if_empty`).  But "the count is above 5" must be false then, so a count is always
-     * compared, even if it is 0. */
+    /* `holds_if_empty` makes a comparison true for a prefix without keys.  That is right for "all
+     * values equal x", but would be wrong for "the number of keys is above 5". */
     if (aspect == ASPECT_COUNT)
         op->holds_if_empty = false;
     return true;

@@ -117,9 +117,8 @@ static bool advance(struct call *call)
         op_next_page(op);
         return true;
     }
-    /* The next range starts at `from`, the exclusive end of the finished range.  If that range was
-     * a single key of the maximum size, `from` is one byte too long to be a valid key, and a list
-     * cannot start there.  Start at the next valid key instead. */
+    /* A range's exclusive end can be one byte longer than the longest valid key.  Round it up to
+     * the next valid key. */
     if (from.size > KEY_SIZE_MAX)
         from = slice_prefix_end(slice_of(from.data, KEY_SIZE_MAX), buf);
     op_read_at(op, kv_view_at(op->read.seen_revision));
@@ -154,13 +153,14 @@ static void on_page(struct call *call)
 }
 
 /* Sets `usage->rights` to the client's permissions.  `client_auth` lists the client's token and
- * roles.  If it has no token, or the token has the root role, the client gets full access.
- * Otherwise the permissions point into the roles in `client_auth`, so the function moves the
- * contents of `client_auth` into `usage`, and leaves `client_auth` empty. */
+ * roles.  May take over the contents of `client_auth`, and leave it empty. */
 static void take_rights(struct usage *usage, struct auth_list *client_auth)
 {
     const struct auth_role *roles[TOKEN_ROLES_MAX] = { auth_root_role() };
     struct auth_token token;
+    /* The client has already been admitted.  If it has no stored token, then it needs none, for
+     * example because authentication is off.  It gets full access, like a token with the root
+     * role. */
     if (client_auth->n_tokens == 0 || (token_decode(blob_slice(client_auth->tokens[0]), &token) &&
                                        auth_has_role(&token, slice_text(AUTH_ROOT)))) {
         auth_rights_init(&usage->rights, roles, 1);
@@ -172,6 +172,7 @@ static void take_rights(struct usage *usage, struct auth_list *client_auth)
         if (role_decode(blob_slice(client_auth->roles[i]), &usage->roles[i]))
             roles[n++] = &usage->roles[i];
     auth_rights_init(&usage->rights, roles, n);
+    /* The decoded roles point into the blobs of `client_auth`, so keep those blobs. */
     usage->encoded = *client_auth;
     *client_auth = (struct auth_list){ 0 };
 }

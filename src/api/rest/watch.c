@@ -61,9 +61,8 @@ struct watching {
 /* ---- Formatting changes once for all watches that get the same page */
 
 /* Returns a new reference to the text that `encode` produces from the changes in call->op.  The
- * text is cached with the changes, and reused by other watches with the same format.  So it may
- * depend only on the changes, the format, and the position in the history at which the changes
- * end. */
+ * text is cached, and reused by other watches with the same format.  So `encode` must produce the
+ * same text for all watches that have the same page of changes and the same format. */
 static struct blob *shared_text(struct call *call, struct blob *(*encode)(void *call))
 {
     const struct watching *watching = call->ctx;
@@ -74,11 +73,11 @@ static struct blob *shared_text(struct call *call, struct blob *(*encode)(void *
     return change_page_encode(call->op.watch.page, &format, call);
 }
 
-/* Returns true if call->op has changes, and they end with a complete revision. */
 static bool has_whole_revisions(const struct call *call)
 {
     const struct watching *watching = call->ctx;
-    return call->op.watch.page != NULL && watching->watch.next.sub == 0;
+    bool ends_at_revision_boundary = watching->watch.next.sub == 0;
+    return call->op.watch.page != NULL && ends_at_revision_boundary;
 }
 
 static struct blob *format_lines(void *arg)
@@ -116,10 +115,7 @@ static uint64_t oldest_revision(const struct call *call)
     return call->op.type == OP_WATCH ? call->op.watch.oldest : 0;
 }
 
-/* Makes the node complete the pending watch request soon, even if no key has changed.
- *
- * A server shutdown also calls this function (call_on_stop).  Once the node has completed the
- * request, the client gets a final line, and the response ends. */
+/* Makes the node complete the pending watch request soon, even if no key has changed. */
 static void cancel_op(struct call *call)
 {
     atomic_store_explicit(&call->op.cancelled, true, memory_order_relaxed);
@@ -222,7 +218,9 @@ static void on_changes(struct call *call)
     } else if (changes->size == 0 && watching->partial_revision == 0) {
         send_text(call, watch_format_heartbeat(&watching->format, next_revision - 1, false));
     } else {
-        /* The lines of a partly sent revision depend on what this watch has sent before. */
+        /* Watches that get the same changes can share one formatted text.  But if a revision is
+         * split over several pages, formatting reads or updates this watch's own
+         * `partial_revision`, so the text cannot be shared. */
         bool can_share = watching->partial_revision == 0 && has_whole_revisions(call);
         struct blob *text = can_share ? shared_text(call, format_lines) : format_lines(call);
         /* Release the changes now, because a slow client may take long to read the text. */
@@ -317,10 +315,20 @@ static bool open_stream(struct call *call, const char *type)
         call_end(call);
         return false;
     }
+    /* If the server shuts down, stop waiting for changes, so that the response can end. */
     call_on_stop(call, cancel_op);
     call->parameters.timeout_ms =
         call->parameters.heartbeat_ms > 0 ? call->parameters.heartbeat_ms : HEARTBEAT_MS;
     return true;
+}
+
+/* Makes the next output begin with a heartbeat: a line without changes, which tells the client that
+ * everything up to `revision` has been sent. */
+static void force_heartbeat(struct watching *watching, uint64_t revision)
+{
+    /* Pretend that the client still expects more changes of `revision`.  watch_format_changes will
+     * find none, and will send a heartbeat to say that the revision is complete. */
+    watching->partial_revision = revision;
 }
 
 static void begin_stream(struct call *call)
@@ -337,13 +345,10 @@ static void begin_stream(struct call *call)
         on_listed(call);
         return;
     }
-    /* The stream must begin with a heartbeat line, which gives the client a revision from which it
-     * can resume.  If there are no changes, on_changes sends a heartbeat anyway.
-     *
-     * If there are changes, say from revision 8 on, pretend that revision 7 was sent only in part.
-     * watch_format_changes then writes a heartbeat to complete revision 7, before the changes. */
+    /* The stream must begin with a heartbeat, which gives the client a revision to resume from.  If
+     * there are no changes, on_changes sends one anyway. */
     if (call->op.watch.changes.size > 0)
-        watching->partial_revision = watch_revision_at(&call->op.watch.changes, 0) - 1;
+        force_heartbeat(watching, watch_revision_at(&call->op.watch.changes, 0) - 1);
     on_changes(call);
 }
 
@@ -541,13 +546,13 @@ static bool check_parameters(const struct parameters *parameters, struct problem
  * its original URL, and adds the header Last-Event-ID in the form REVISION@TIMELINE.  The watch
  * then continues after that revision.  (The timeline lets the node detect that the cluster has been
  * rebuilt since.)  Returns false if the header is malformed. */
-static bool read_last_event_id(struct call *call, struct problem *problem)
+static bool adapt_to_event_source(struct call *call, struct problem *problem)
 {
     struct parameters *parameters = &call->parameters;
     const char *last = http_request_header(call->http, "Last-Event-ID");
     uint64_t revision, timeline = 0;
-    /* The browser sends its authentication cookie only to this host.  If we redirected the
-     * EventSource to another node, it would arrive there without the cookie. */
+    /* Never redirect an EventSource to another node, because the browser sends its authentication
+     * cookie only to this host. */
     parameters->redirect = false;
     if (last == NULL || last[0] == '\0')
         return true;
@@ -568,7 +573,7 @@ void watch_get(struct call *call)
     const struct parameters *parameters = &call->parameters;
     struct problem problem;
     if (!check_parameters(parameters, &problem) ||
-        (call->is_event_source && !read_last_event_id(call, &problem))) {
+        (call->is_event_source && !adapt_to_event_source(call, &problem))) {
         call_fail(call, &problem);
         return;
     }

@@ -85,8 +85,8 @@ static void write_event(struct json *out, const struct watch_format *format,
     json_close(out, '}');
 }
 
-/* Writes the changes of `revision` that begin at the offset *at in `changes`, and advances *at past
- * them. */
+/* Writes one event for each entry of `changes`, starting at the byte offset *at.  Stops at the
+ * first entry that does not belong to `revision`, and leaves *at there. */
 static void write_events(struct json *out, const struct watch_format *format,
                          const struct kv_page *changes, uint64_t revision, size_t *at)
 {
@@ -133,6 +133,8 @@ struct blob *watch_format_changes(const struct watch_format *format, const struc
 {
     struct json out;
     json_init(&out);
+    /* If the client expects more changes of a partly sent revision, but there are none, a heartbeat
+     * tells it that the revision is complete. */
     if (*partial != 0 && watch_revision_at(changes, 0) != *partial)
         write_heartbeat(&out, format, *partial, false);
     *partial = 0;
@@ -183,7 +185,7 @@ struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t 
     return take(&out);
 }
 
-struct blob *watch_format_end(bool server_sent, struct slice error, enum err err,
+struct blob *watch_format_end(bool server_sent, struct slice error_json, enum err err,
                               uint64_t retry_after_s)
 {
     struct json out;
@@ -194,7 +196,7 @@ struct blob *watch_format_end(bool server_sent, struct slice error, enum err err
              (retry_after_s > 0 ? retry_after_s : 1) * 1000);
     if (server_sent)
         add_text(&out, fields);
-    json_digits(&out, NULL, error);
+    json_digits(&out, NULL, error_json);
     json_end(&out);
     if (server_sent)
         add_text(&out, "\n");

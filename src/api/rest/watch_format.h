@@ -23,24 +23,20 @@ struct watch_format {
 /* The id of the server-sent event which reports that a watch's changes were compacted away.
  *
  * A browser reconnects automatically, and sends the id of the last event to resume the watch.  With
- * an ordinary id (REVISION@TIMELINE), the browser would run into the same error again.  With this
- * id, it gets all current keys and watches from there. */
+ * an ordinary id (REVISION@TIMELINE), the browser would run into the same error again.  This id
+ * makes the server start over: it sends all current keys, and then the changes that follow. */
 #define WATCH_ID_LIST_AGAIN "0"
 
 /* Returns the revision of the change at the byte offset `at` in `changes`, or 0 at the end of the
  * page. */
 uint64_t watch_revision_at(const struct kv_page *changes, size_t at);
 
-/* Formats `changes` as one line per revision.
+/* Formats `changes` as one line per revision.  `next_revision` is the revision at which the watch's
+ * next read will start.
  *
- * A large revision may be spread over several calls, and then gets a line in each.  `next_revision`
- * is the first revision that may still have changes to come, so a line for that revision is marked
- * with "more".
- *
- * *partial carries state from one call to the next, and starts as 0.  It holds the revision whose
- * line was marked with "more", or 0 if no line was.  If the next call has no further changes of
- * that revision, it first writes a line without changes, to tell the client that the revision is
- * complete. */
+ * A large revision may be split over several calls.  If `changes` ends in the middle of a revision,
+ * the last line is marked with "more", and *partial is set to that revision.  Otherwise *partial is
+ * set to 0.  Pass the same variable to each call, starting with 0. */
 struct blob *watch_format_changes(const struct watch_format *format, const struct kv_page *changes,
                                   uint64_t next_revision, uint64_t *partial);
 /* For a watch with ?initial, returns the line that lists one page of the keys that exist at
@@ -51,20 +47,17 @@ struct blob *watch_format_initial(const struct watch_format *format, const struc
  * sent.  With `synced`, the line also says that the listing for ?initial is complete. */
 struct blob *watch_format_heartbeat(const struct watch_format *format, uint64_t revision,
                                     bool synced);
-/* Returns the last line of a watch stream that ends with the error `err`.  `error` is the JSON
- * error object.  The line tells a browser to reconnect after `retry_after_s` seconds.  A
- * `retry_after_s` of 0 means one second. */
-struct blob *watch_format_end(bool server_sent, struct slice error, enum err err,
+/* Returns the last line of a watch stream that has failed with the code `err`.  The line's content
+ * is `error_json`.  If `server_sent` is true, the line is a server-sent event that tells the
+ * browser to reconnect after `retry_after_s` seconds (at least 1). */
+struct blob *watch_format_end(bool server_sent, struct slice error_json, enum err err,
                               uint64_t retry_after_s);
-/* Initialises `out` with the JSON response to a long poll.  `next_revision` is the first revision
- * that has not been read completely.
+/* Initialises `out` with the JSON response to a long poll.  `next_revision` is the revision at
+ * which the watch's next read will start.
  *
- * Normally the function writes the complete revisions in `changes`, and returns true.  The caller
- * must add the closing brace.
- *
- * If `changes` begins with `next_revision`, it holds only the first part of one very large
- * revision.  The function then writes that part, leaves the array of events open, and returns
- * false.  The caller gets the rest of the response from watch_format_poll_part. */
+ * Returns true if the response is complete except for its closing brace, which the caller adds.
+ * Returns false if `changes` holds only the first part of one large revision.  The caller must then
+ * get the rest of the response from watch_format_poll_part. */
 bool watch_format_poll(struct json *out, const struct watch_format *format,
                        const struct kv_page *changes, uint64_t next_revision);
 /* Returns the next piece of a long poll's response, after watch_format_poll has stopped in the

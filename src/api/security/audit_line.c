@@ -66,9 +66,10 @@ static bool is_auditable(const struct call *call, int status)
     const struct route *route = call->route;
     if (status == 401 || status == 403 || call->is_over_limit)
         return true;
-    /* This condition matches only POST /watch/cookie.  That request is logged because browsers sign
-     * in with it. */
-    if (call->cookie != NULL && route->needs == NEEDS_IDENTITY)
+    /* Audit POST /watch/cookie, where a browser exchanges its token for a cookie.  It is the only
+     * route that both requires an identity and sets a cookie. */
+    bool is_browser_sign_in = call->cookie != NULL && route->needs == NEEDS_IDENTITY;
+    if (is_browser_sign_in)
         return true;
     return route != NULL &&
            (route->class == CLASS_WRITE || route->class == CLASS_BATCH || is_administrative(route));
@@ -317,8 +318,8 @@ static void write_path(struct audit_line *line, const struct route *route, struc
         audit_bytes(line, "verb", slice_of(slash + 1, rest.size - size - 1));
         rest.size = size;
     }
-    /* The audit line's field "token" already names the token that the client authenticated with.
-     * So the path parameter {token} is logged in the field "name" instead. */
+    /* Avoid a duplicate field: the audit line already uses "token" for the client's own
+     * credential. */
     audit_bytes(line, strcmp(name, "token") == 0 ? "name" : name, rest);
     line->has_lease = strcmp(name, "lease") == 0;
 }
@@ -347,9 +348,9 @@ static void write_request(struct audit_line *line, struct call *call)
     struct slice value;
     if (route->prefix)
         write_path(line, route, call_path_rest(call));
-    /* Log only the query parameters that the route accepts.  For example, write_path may just have
-     * logged the key from the path as "key".  If ?key=other were logged too, the line would have
-     * two members "key", and a client could hide the real key that way. */
+    /* Log only the query parameters that the route accepts, or a client could forge the line.  For
+     * example, PUT /kv/real?key=fake does not accept ?key=.  Logging that parameter would put
+     * "key":"fake" next to "key":"real". */
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if ((route->parameters & names[i].bit) == 0 ||
             !http_request_query(call->http, names[i].name, &value))

@@ -9,8 +9,9 @@
  * are comma-separated lists, and may be "". */
 struct browser_rules {
     const char *own_addr; /* This node's own client address, as host:port. */
-    /* The further names that the Host header may have (--allow-host).  A name with a leading dot
-     * matches every name with that suffix. */
+    /* The names that the Host header may have (--allow-host), besides the host of `own_addr` and
+     * local names such as "localhost".  A name with a leading dot matches every name with that
+     * suffix. */
     const char *hosts;
     /* The origins whose pages may use the node (--allow-origin), such as
      * "https://app.example.com". */
@@ -24,9 +25,8 @@ struct browser_headers {
     const char *forwarded_proto;         /* X-Forwarded-Proto, in which a proxy names the scheme. */
     bool reads;                          /* True if the method is GET or HEAD. */
     bool tls;
-    /* True if a DNS rebinding attack on this request would either send an Origin header or gain
-     * nothing.  The check of the Host header is then skipped for a request without Origin.  The
-     * field is true in three cases:
+    /* True if the check against DNS rebinding can be skipped when the request has no Origin header.
+     * That is safe in three cases:
      *   - The request calls etcd's API.  That API uses POST, and browsers add Origin to every POST.
      *   - The route reveals no secrets.
      *   - The route requires a token, which a hostile web page cannot supply. */

@@ -1,8 +1,8 @@
 /* password_hasher.c - hashes passwords on a separate thread, one at a time.  The thread starts when
  * it is first needed.
  *
- * The node's main loop owns the queue.  So a call travels from its HTTP worker to the main loop,
- * from there to the hashing thread, and back the same way. */
+ * Only the node's main loop gives jobs to that thread.  So an HTTP request travels from its worker
+ * thread to the main loop, from there to the hashing thread, and back the same way. */
 #include "password_hasher.h"
 
 #include "../task_queue.h"

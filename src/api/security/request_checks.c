@@ -1,16 +1,15 @@
 /* request_checks.c - the checks before every handler: the client's credential, the rate limits, and
  * the permission that the route needs.
  *
- * call_admit parses the credential, but cannot verify it.  Only the node, and not the HTTP layer,
- * has the replicated roles and tokens.  So the credential travels to the node with call->op.
+ * An HTTP worker parses the credential (call_admit), but cannot verify it.  Only the node's main
+ * loop has the replicated roles and tokens, so the credential travels there with call->op.
  *
- * For a route that reads or writes keys, the node verifies the credential as part of the handler's
- * own request.  For other routes, call_dispatch first sends the node an extra request that only
- * checks the credential.  If the node denies access, handle_auth_error runs.
+ * For a route that reads or writes keys, the main loop verifies the credential as part of that read
+ * or write.  For other routes, call_dispatch first submits an extra operation that only checks the
+ * credential.  If access is denied, handle_auth_error runs.
  *
- * Requests on the raft port come from other nodes, which the transport has already authenticated.
- * A client cannot make its request pass for one from another node, whatever the request
- * contains. */
+ * Requests on the raft port come from peers, which the transport has already authenticated.
+ * Nothing in a client's request can make it pass for a peer's. */
 #include "request_checks.h"
 
 #include "../call.h"
@@ -43,6 +42,11 @@ static uint32_t areas_of(enum route_needs needs)
     return needs < sizeof areas / sizeof areas[0] ? areas[needs] : 0;
 }
 
+static bool is_etcd_call(const struct call *call)
+{
+    return call->dialect != NULL;
+}
+
 /* ---- Refusals */
 
 static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const char *what,
@@ -55,10 +59,7 @@ static bool fail_with_retry_after(struct call *call, uint64_t wait_ms, const cha
 }
 
 /* Fills `problem` for an invalid credential, and returns false.  The status is normally 401.  To
- * slow down guessing, a client address with many recent failures gets 429 instead.
- *
- * etcd's API always reports the invalid token.  An etcd client logs in again only after that error,
- * and would otherwise keep retrying with its expired token. */
+ * slow down guessing, a client address with many recent failures gets 429 instead. */
 static bool refuse_credential(struct call *call, const char *why, struct problem *problem)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -66,7 +67,9 @@ static bool refuse_credential(struct call *call, const char *why, struct problem
     uint64_t now_ms = call_now_ms(call);
     http_request_peer(call->http, address);
     uint64_t wait_ms = admission_lockout_ms(admission, address, now_ms);
-    if (wait_ms > 0 && call->dialect == NULL)
+    /* An etcd client never gets the 429.  It needs the "invalid token" error, because only that
+     * error makes it log in again. */
+    if (wait_ms > 0 && !is_etcd_call(call))
         return fail_with_retry_after(call, wait_ms, "too many wrong tokens from this address",
                                      problem);
     if (wait_ms == 0)
@@ -163,9 +166,9 @@ bool call_parse_token(const struct call *call, const char *token, struct credent
 
 static bool read_credential(struct call *call, char *why)
 {
-    const char *given = call->dialect != NULL ? call->dialect->credential(call)
-                                              : http_request_header(call->http, "Authorization");
-    if (call->dialect != NULL && given != NULL && strchr(given, ' ') == NULL)
+    const char *given = is_etcd_call(call) ? call->dialect->credential(call)
+                                           : http_request_header(call->http, "Authorization");
+    if (is_etcd_call(call) && given != NULL && strchr(given, ' ') == NULL)
         return call_parse_token(call, given, &call->op.credential, why);
     if (given == NULL && call->is_event_source && call->sealed_token == NULL)
         call->sealed_token = watch_cookie_read(call->http);
@@ -202,20 +205,19 @@ static void on_authorized(struct call *call)
         call->route->handle(call);
 }
 
-/* If the route may be used without a valid identity (NEEDS_OPTIONAL), marks the call as anonymous
- * and returns true. */
+/* Call this after a request has failed authentication.  If the route also serves anonymous clients
+ * (NEEDS_OPTIONAL), marks the call as anonymous and returns true. */
 static bool admit_anonymous(struct call *call)
 {
     if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
         return false;
-    /* A REST request that gets here with an Authorization header has a wrong token.  Refuse it.  An
-     * address that sends too many wrong tokens is blocked, but anonymous calls bypass that block.
-     * If we served this request as anonymous, an attacker could try tokens without limit, and tell
-     * from each response whether the token was right.
-     *
-     * etcd's Watch (`dialect` is set) needs no such check, because its handler refuses a wrong
-     * token itself. */
-    if (call->dialect == NULL && http_request_header(call->http, "Authorization") != NULL)
+    /* Do not serve a REST request with a wrong token as anonymous.  An anonymous call succeeds even
+     * from an address that has sent too many wrong tokens.  So an attacker could keep trying
+     * tokens, and see from the response which one is valid.  (For etcd, the handler refuses a wrong
+     * token.) */
+    bool is_rest_with_wrong_token =
+        !is_etcd_call(call) && http_request_header(call->http, "Authorization") != NULL;
+    if (is_rest_with_wrong_token)
         return false;
     call->is_anonymous = true;
     /* The client's address may be blocked because it has sent too many wrong tokens.  It may still
@@ -225,10 +227,8 @@ static bool admit_anonymous(struct call *call)
     return true;
 }
 
-/* Returns true if the client's address is locked out, because it has recently sent many wrong
- * tokens.  A valid token from that address still works, but is checked earlier.  Normally the node
- * checks the token as part of the handler's read or write.  During a lockout, call_dispatch has the
- * token checked before the handler runs. */
+/* Returns true if the client's address has recently sent too many wrong tokens.  A valid token from
+ * that address still works. */
 static bool is_locked_out(struct call *call)
 {
     struct admission *admission = call->worker->api->config.admission;
@@ -239,17 +239,17 @@ static bool is_locked_out(struct call *call)
     return admission_lockout_ms(admission, address, call_now_ms(call)) > 0;
 }
 
-/* Called when the node has denied a call's credential.  The denial may be wrong: the check
- * (OP_STATUS) used this node's local state, which may still lack a newly created user.  Most
- * clients simply retry, but etcd's clients give up on a refused Watch.
+/* Gives a denied etcd Watch a second try: waits until this node has caught up with the leader, and
+ * then checks the credential again.  Returns true if it has started the second try.
  *
- * So for a Watch, this function starts a second check against the latest state, and returns true.
- * Watch is recognized as the only etcd method with NEEDS_OPTIONAL.  An address that is locked out
- * for sending wrong tokens gets no second check. */
+ * A lagging node may deny a new user that it does not know yet.  Most clients retry after such a
+ * denial, but etcd's clients give up on a Watch. */
 static bool retry_with_latest_state(struct call *call)
 {
-    if (call->rpc == NULL || call->route->needs != NEEDS_OPTIONAL || call->op.type != OP_STATUS ||
-        is_locked_out(call))
+    /* Watch is the only etcd method whose route makes the credential optional. */
+    bool is_etcd_watch = call->rpc != NULL && call->route->needs == NEEDS_OPTIONAL;
+    bool was_checked_locally = call->op.type == OP_STATUS;
+    if (!is_etcd_watch || !was_checked_locally || is_locked_out(call))
         return false;
     call_catch_up_if_possible(call, call->finish);
     return true;
@@ -275,11 +275,12 @@ static void handle_auth_error(struct call *call)
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
-    /* The node has rejected the credential.  If the route also serves anonymous clients, run its
-     * handler as an anonymous request.  But an etcd handler (`call->rpc`) cannot run twice, because
-     * it consumes the request message.  It has not run yet only if the rejection came from the
-     * initial permission check, whose callback is on_authorized. */
-    bool etcd_handler_has_run = call->rpc != NULL && call->finish != on_authorized;
+    /* The denied operation was either the permission check before the route's handler, or an
+     * operation that the handler itself submitted.  An etcd handler must not run twice, because its
+     * first run consumes the request message. */
+    bool was_denied_before_handler = call->finish == on_authorized;
+    bool etcd_handler_has_run = call->rpc != NULL && !was_denied_before_handler;
+    /* If the route also serves anonymous clients, run its handler without the credential. */
     if (!etcd_handler_has_run && admit_anonymous(call))
         call->route->handle(call);
     else
@@ -301,8 +302,9 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     }
     call->on_auth_error = handle_auth_error;
-    /* Set `need.identity` even while authentication is off.  The node ignores the flag for now, but
-     * enforces it if authentication is enabled during a long call. */
+    /* Set `need.identity` even while authentication is off, when the flag has no effect.  Someone
+     * may enable authentication during a long call, and the node must then check the call's
+     * identity. */
     call->op.need.identity = true;
     if (!call_auth_is_enabled(call))
         return true;
@@ -313,13 +315,11 @@ static bool identify(struct call *call, struct problem *problem)
     if (!call_may_omit_credential(call))
         return refuse_anonymous(call, problem);
     call->op.credential.kind = CREDENTIAL_UNCHECKED;
-    /* With --optional=auth, the node serves requests without a credential.  For GET /status, count
-     * those that would fail once credentials are mandatory.
-     *
-     * REST routes with NEEDS_OPTIONAL, such as /health, would keep working, so they are not
-     * counted.  etcd's Watch (`dialect` is set) also has NEEDS_OPTIONAL, but is counted, because
-     * its handler refuses anonymous clients. */
-    if (call->route != NULL && (call->route->needs != NEEDS_OPTIONAL || call->dialect != NULL))
+    /* Count the requests that succeed only because of --optional=auth.  The count shows the
+     * operator whether authentication can be made mandatory. */
+    bool normally_needs_credential =
+        call->route != NULL && (call->route->needs != NEEDS_OPTIONAL || is_etcd_call(call));
+    if (normally_needs_credential)
         unprotected_calls_begin(call, PROTECTION_AUTH);
     return true;
 }
@@ -371,9 +371,11 @@ void call_dispatch(struct call *call)
     bool may_do_everything =
         kind == CREDENTIAL_UNCHECKED || kind == CREDENTIAL_ROOT || kind == CREDENTIAL_NODE;
     bool needs_no_check = may_do_everything || call->is_anonymous || is_public_route(call);
-    /* A route with NEEDS_KEYS needs no separate check here.  The node checks the credential when it
-     * executes the read or write that the handler submits. */
-    if (needs_no_check || (needs == NEEDS_KEYS && !is_locked_out(call))) {
+    /* With NEEDS_KEYS, the node checks the credential later, when it executes the handler's read or
+     * write.  But if the client's address has recently sent too many wrong tokens, check the
+     * credential first, so that further wrong tokens never reach the handler. */
+    bool can_check_later = !needs_no_check && needs == NEEDS_KEYS && !is_locked_out(call);
+    if (needs_no_check || can_check_later) {
         call->route->handle(call);
         return;
     }

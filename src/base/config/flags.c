@@ -174,11 +174,14 @@ const struct flag *flags_find(const struct flag *flags, unsigned groups, const c
         found = flag;
         n++;
     }
-    /* No flag has exactly this name.  Accept it as an abbreviation if only one flag begins with it.
-     *
-     * The exception is a name that is a complete flag of etcdctl or of another subcommand
-     * (our_names_for).  For example, a user who types --to does not mean --token-file. */
-    return n == 1 && !found->needs_full_name && our_names_for(name, size) == NULL ? found : NULL;
+    bool is_valid_abbreviation = n == 1 && !found->needs_full_name;
+    if (!is_valid_abbreviation)
+        return NULL;
+    /* If the user has typed the full name of a flag of etcdctl or of another subcommand, do not
+     * take it for an abbreviation.  For example, --to is a flag of `revert`, so it never stands for
+     * --token-file. */
+    bool is_foreign_flag = our_names_for(name, size) != NULL;
+    return is_foreign_flag ? NULL : found;
 }
 
 const char *flags_nearest(const struct flag *flags, unsigned groups, const char *name)

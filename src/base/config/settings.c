@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Removes the comment and the surrounding whitespace from `line`, in place.  A # begins a comment
- * only at the start of a word, so a value may contain one. */
+/* Removes the comment and the surrounding whitespace from `line`, in place.  A # inside a word, as
+ * in "abc#1", does not begin a comment. */
 static char *trim(char *line)
 {
     for (char *c = line; *c != '\0'; c++) {

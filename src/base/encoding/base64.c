@@ -72,7 +72,7 @@ bool base64_decode(enum base64_kind kind, struct slice text, unsigned char *out,
         group = group << 6 | (uint32_t)digit;
         if (i % 4 == 0)
             continue;
-        /* The top 8 bits in `group` are a complete byte.  The `spare` bits below them belong to the
+        /* `group` now holds 8 + `spare` bits: one complete byte, followed by the first bits of the
          * next byte. */
         unsigned spare = 6 - 2 * (unsigned)(i % 4);
         out[used++] = (unsigned char)(group >> spare);

@@ -185,12 +185,7 @@ static bool is_plain(unsigned char c)
 }
 
 /* Finds the first byte that fails is_plain.  It tests 16 bytes at a time with vector instructions,
- * and the remaining bytes one by one.
- *
- * The single test (c ^ 2) <= ' ' is true exactly for control characters, the quote and non-ASCII
- * bytes.  XOR with 2 swaps the quote (0x22) with the space (0x20), and keeps control characters
- * below 0x20.  Non-ASCII bytes are negative as signed numbers, so they are less than ' ' too.  Only
- * the backslash needs a second comparison. */
+ * and the remaining bytes one by one. */
 size_t json_plain_prefix(const unsigned char *bytes, size_t size)
 {
     signed char __attribute__((vector_size(16))) block;
@@ -199,12 +194,14 @@ size_t json_plain_prefix(const unsigned char *bytes, size_t size)
 
     for (; at < size - size % sizeof block; at += sizeof block) {
         memcpy(&block, bytes + at, sizeof block);
+        /* The first comparison finds control characters, the quote and non-ASCII bytes.  XOR with 2
+         * swaps the quote (0x22) with the space (0x20), and keeps control characters below 0x20.
+         * Non-ASCII bytes are negative, because `block` is signed. */
         block = ((block ^ 2) <= ' ') | (block == '\\');
         memcpy(not_plain, &block, sizeof not_plain);
         if ((not_plain[0] | not_plain[1]) != 0) {
-            /* The comparison has set each byte that is non-ASCII or needs an escape to 0xff, and
-             * all others to 0.  Find the first nonzero byte in the two 8-byte halves of the block.
-             */
+            /* Each byte of `not_plain` is 0 for a plain input byte, and 0xff for any other.  Find
+             * the first 0xff. */
             size_t half = not_plain[0] != 0 ? 0 : 1;
             size_t byte_in_half = (size_t)__builtin_ctzll(le64toh(not_plain[half])) / 8;
             return at + half * sizeof not_plain[0] + byte_in_half;

@@ -156,17 +156,20 @@ static bool take_term(struct slice *text, uint64_t *ms, uint64_t *ns)
         uint64_t digit = (uint64_t)(fraction_digits[i - 1] - '0');
         fraction_ns = howmany(fraction_ns + unit * digit, 10);
     }
-    /* The product of `number` and `unit`, in nanoseconds, may not fit into 64 bits.  So divide both
-     * factors by NS_PER_MS, and multiply the quotients and remainders separately.  Only the product
-     * of the two remainders is kept in nanoseconds.  The other products are whole milliseconds. */
-    uint64_t unit_whole_ms = unit / NS_PER_MS;
-    uint64_t unit_rest_ns = unit % NS_PER_MS;
-    uint64_t sum_ns = *ns + fraction_ns + number % NS_PER_MS * unit_rest_ns;
-    uint64_t carried_ms = sum_ns / NS_PER_MS + number / NS_PER_MS * unit_rest_ns;
-    uint64_t whole_ms;
+    /* Convert `number` directly to milliseconds, because it could overflow in nanoseconds.  Every
+     * unit is either a divisor or a multiple of a millisecond. */
+    uint64_t whole_ms, rest_ns = 0;
+    if (unit < NS_PER_MS) {
+        uint64_t units_per_ms = NS_PER_MS / unit;
+        whole_ms = number / units_per_ms;
+        rest_ns = number % units_per_ms * unit;
+    } else if (__builtin_mul_overflow(number, unit / NS_PER_MS, &whole_ms)) {
+        return false;
+    }
+    uint64_t sum_ns = *ns + fraction_ns + rest_ns;
+    uint64_t carried_ms = sum_ns / NS_PER_MS;
     *ns = sum_ns % NS_PER_MS;
-    return !__builtin_mul_overflow(number, unit_whole_ms, &whole_ms) &&
-           !__builtin_add_overflow(*ms, whole_ms, ms) &&
+    return !__builtin_add_overflow(*ms, whole_ms, ms) &&
            !__builtin_add_overflow(*ms, carried_ms, ms);
 }
 

@@ -314,8 +314,8 @@ static uint64_t start_clients(struct load *load, struct client *clients, struct 
     return n;
 }
 
-/* Updates `elapsed_us` and `unsent` in the load's result.  The caller holds the mutex. */
-static void measure_time(struct load *load)
+/* The caller holds `load->mutex`. */
+static void update_elapsed_and_unsent(struct load *load)
 {
     uint64_t now_us = clock_monotonic_us();
     const struct bench_plan *plan = &load->bench->plan;
@@ -334,7 +334,7 @@ static void wait_for_end(struct load *load, bench_progress_fn *on_progress, void
     pthread_mutex_lock(&load->mutex);
     while (load->running > 0) {
         wait_until(load, clock_monotonic_us() + PROGRESS_EVERY_US);
-        measure_time(load);
+        update_elapsed_and_unsent(load);
         struct bench_result now = load->result;
         pthread_mutex_unlock(&load->mutex);
         bool continues = on_progress(arg, &now);
@@ -342,7 +342,7 @@ static void wait_for_end(struct load *load, bench_progress_fn *on_progress, void
         if (!continues)
             end_load(load, clock_monotonic_us());
     }
-    measure_time(load);
+    update_elapsed_and_unsent(load);
     pthread_mutex_unlock(&load->mutex);
 }
 

@@ -13,13 +13,14 @@
 #include <holdfast/histogram.h>
 
 bool bench_is_read(const struct bench_plan *plan, uint64_t request);
-/* Returns the number of the key that operation `i` of a request uses.  `i` is 0, except in a
- * batch. */
+/* Picks the key for operation `i` of a request, and returns the key's index, from 0 to plan->keys -
+ * 1.  Only a batch has more than one operation. */
 uint64_t bench_key_number(const struct bench_plan *plan, uint64_t request, uint64_t i);
-/* These two functions need a plan with a --rate.  bench_due_us returns the time at which a request
- * is due, in microseconds from the start.  bench_due_before returns how many requests are due
- * before the time `us`. */
+/* Returns when `request` should be sent, in microseconds since the benchmark began.  The plan must
+ * have a fixed request rate (--rate). */
 uint64_t bench_due_us(const struct bench_plan *plan, uint64_t request);
+/* Returns how many requests should be sent in the first `us` microseconds of the benchmark.  The
+ * plan must have a fixed request rate (--rate). */
 uint64_t bench_due_before(const struct bench_plan *plan, uint64_t us);
 /* Returns how many keys one batch may write without exceeding a node's default limits, and at least
  * 1. */

@@ -2,7 +2,8 @@
 #ifndef CLI_DEMO_DEMO_H
 #define CLI_DEMO_DEMO_H
 
-/* Runs the demo until Ctrl-C or the end of its tour, and returns the exit status. */
+/* Runs the demo cluster until Ctrl-C.  With --tour, shows a scripted failover instead, and stops.
+ * Returns the exit status. */
 int demo_command(int argc, char **argv);
 
 #endif

@@ -76,11 +76,8 @@ static bool contains(struct evbuffer *input, const char *text)
 }
 
 /* Returns the demo node that opened this connection, according to the Raft-Addr header in `input`.
- * Returns NULL if more bytes are needed.
- *
- * If the caller is not a demo node, returns the destination, `relay->to`.  The connection then
- * counts as going from that node to itself, so no simulated partition cuts it. */
-static const struct demo_node *find_caller(const struct relay *relay, struct evbuffer *input)
+ * Returns NULL if more bytes are needed. */
+static const struct demo_node *find_source_node(const struct relay *relay, struct evbuffer *input)
 {
     const struct demo *demo = relay->network->demo;
     char header[64];
@@ -90,7 +87,11 @@ static const struct demo_node *find_caller(const struct relay *relay, struct evb
             return &demo->nodes[i];
     }
     bool headers_ended = contains(input, "\r\n\r\n") || evbuffer_get_length(input) > HEAD_MAX;
-    return headers_ended ? relay->to : NULL;
+    if (!headers_ended)
+        return NULL;
+    /* The connection comes from outside the demo cluster.  Treat it as a connection from the
+     * destination node to itself, so that no simulated partition cuts it. */
+    return relay->to;
 }
 
 static void on_read(struct bufferevent *end, void *arg)
@@ -99,7 +100,7 @@ static void on_read(struct bufferevent *end, void *arg)
     struct evbuffer *input = bufferevent_get_input(end);
     struct evbuffer *output = bufferevent_get_output(other_end(relay, end));
     if (relay->from == NULL)
-        relay->from = find_caller(relay, input);
+        relay->from = find_source_node(relay, input);
     if (relay->from == NULL)
         return;
     bool is_cut = relay->from->cut[relay->to - relay->network->demo->nodes];

@@ -69,8 +69,8 @@ static void write_kv(struct export_writer *writer, const struct holdfast_kv *kv)
 static int export_cluster(struct session *session, struct holdfast_range range,
                           struct export_writer *writer)
 {
-    /* The cursor is copied out of its page, so that the page can be freed before the next one is
-     * fetched. */
+    /* The pagination cursor from the latest list response.  It is a copy, so that the response can
+     * be freed before the next request. */
     struct blob *cursor = NULL;
     uint64_t unknown_ttls = 0;
     /* Turn off --output=json, which would print an error to standard output, where it would become
@@ -107,8 +107,9 @@ static int export_cluster(struct session *session, struct holdfast_range range,
 struct backup_export {
     struct slice prefix, match;
     struct export_writer *writer;
-    /* The number of exported keys whose time to live is unknown, because their lease ended after
-     * the exported revision. */
+    /* The number of exported keys whose time to live is unknown.  A backup keeps old revisions of
+     * keys, but not leases that have ended.  So a key from an old revision may refer to a lease
+     * that is gone. */
     uint64_t unknown_ttls;
 };
 

@@ -222,15 +222,9 @@ static bool fill(struct importer *importer, struct batch *batch)
 
 /* ---- sending */
 
-/* Imports one large key with a put instead of a transaction.
- *
- * The import may overwrite an existing key only if neither that key nor the imported one has a
- * lease.  A put's condition cannot test for a lease, so this function reads the key first, and then
- * chooses the condition:
- *   - The key exists and may be overwritten: its revision must still be the one that was read.
- *   - The key does not exist: it must still be absent.
- *   - The key exists and must be kept: the condition is also "absent".  The put then fails with
- *     HOLDFAST_CONDITION_FAILED, and the import skips the key. */
+/* Imports one key with a plain put, for a value that may be too large for a transaction.  If the
+ * key already exists in the cluster, it is overwritten only if neither the existing key nor the
+ * imported key has a lease. */
 static struct holdfast_result *send_put(const struct importer *importer,
                                         const struct holdfast_op *op)
 {
@@ -239,12 +233,16 @@ static struct holdfast_result *send_put(const struct importer *importer,
     range.prefix = op->key;
     range.limit = 1;
     range.keys_only = true;
+    /* An existing key that has a lease must not be overwritten.  A conditional put cannot check
+     * that, so first read the key, with a list request for one key. */
     struct holdfast_result *found = holdfast_list(importer->db, &range, &call);
     if (found->error != HOLDFAST_OK)
         return found;
     bool may_replace = op->lease == NULL && found->n_kvs == 1 &&
                        found->kvs->key.size == op->key.size && found->kvs->lease_ttl_ms == 0;
     call.conditional = true;
+    /* Revision 0 means "only if the key is absent".  So an existing key that must not be replaced
+     * makes the put fail with HOLDFAST_CONDITION_FAILED, and the import skips that key. */
     call.if_revision = may_replace ? found->kvs->revision : 0;
     call.ttl_ms = op->ttl_ms;
     call.lease = op->lease;

@@ -24,7 +24,7 @@ struct import_outcome {
      * revision of any write.  After a failure, these fields describe the work done up to the
      * failure. */
     uint64_t keys, skipped, leases, revision;
-    /* The first request that failed, or NULL.  The caller frees it. */
+    /* The result of the first failed request, or NULL.  The caller frees it. */
     struct holdfast_result *failure;
     bool is_invalid; /* True if a line of the export could not be read or parsed. */
 };

@@ -30,12 +30,14 @@
 
 enum { WRITE_TIMEOUT_MS = 30 * 1000, KEYS_PER_PROGRESS = 1024 };
 
+/* The export to import.  It is read twice: first to verify it, and then to write its keys. */
 struct input {
     const char *name;
-    /* If the input cannot be read twice, `spool` is the descriptor of a temporary copy.  It is -1
+    int fd;
+    /* A temporary file with a copy of the input, for the second pass over a pipe or the like.  -1
      * if the input is a regular file. */
-    int fd, spool;
-    off_t start; /* The input is read twice.  The second pass seeks back to this offset. */
+    int spool;
+    off_t start; /* The offset in `fd` to which the second pass seeks back. */
 };
 
 /* ---- the input */

@@ -22,26 +22,26 @@
 
 enum {
     RECEIVE_WINDOW = 2 * 1024 * 1024,
-    INPUT_SLICE = 16 * 1024,
+    INPUT_BATCH_MAX = 16 * 1024,
     FRAME_HEADER_SIZE = 9,
     /* We take about this many bytes from nghttp2 for one write.  The rest stays in nghttp2, which
      * interleaves the streams fairly. */
     OUTPUT_MAX = 32 * 1024,
-    /* Larger writes send a large response with less processor time.  But the bytes that the socket
-     * does not accept stay in the connection's output, where they count against no memory limit.
-     * So at most LARGE_OUTPUTS_MAX connections of a server at a time use LARGE_OUTPUT_MAX instead
-     * of OUTPUT_MAX.  TLS connections never do, because each TLS record is a write of its own. */
+    /* The size of a write for a connection that holds a large-output slot.  Fewer, larger writes
+     * save processor time. */
     LARGE_OUTPUT_MAX = 256 * 1024,
-    LARGE_OUTPUTS_MAX = 4,
+    /* The number of connections per server that may use LARGE_OUTPUT_MAX at a time.  It is small
+     * because output that the socket does not accept stays in memory, outside the memory limit. */
+    LARGE_OUTPUT_SLOTS = 4,
     /* After this many writes in a row, the connection waits for the next loop iteration, so that
      * other connections get their turn. */
     WRITES_MAX = 8,
     /* A connection is closed when more frames than this wait to be sent.  That stops a client that
      * sends requests but never reads. */
     FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX,
-    /* A lower limit on queued frames, for a client that has exceeded its memory budget and is not
-     * reading.  Refusing that client's requests is not enough, because each error response also
-     * takes memory until the client reads it. */
+    /* The same limit on unsent frames, but for a client that is over its memory budget and is not
+     * reading.  Each of that client's requests gets an error response, and this limit keeps those
+     * responses from piling up in memory. */
     REFUSALS_QUEUED_MAX = 16,
     /* The number of stream resets per second that nghttp2 allows a client to send.  The limit is
      * high because a client sends a reset for each gRPC call that it cancels. */
@@ -55,35 +55,40 @@ static size_t output_max(const struct h2 *h2)
     return h2->has_large_output ? LARGE_OUTPUT_MAX : OUTPUT_MAX;
 }
 
-static void try_large_output(struct h2 *h2)
+static void try_take_large_output_slot(struct h2 *h2)
 {
     struct http_server *server = h2->connection->server;
-    if (h2->has_large_output || h2->connection->secure ||
-        server->n_large_outputs == LARGE_OUTPUTS_MAX)
+    /* TLS gains nothing from a large output, because each TLS record is a write of its own. */
+    if (h2->connection->secure)
+        return;
+    if (h2->has_large_output || server->n_large_outputs == LARGE_OUTPUT_SLOTS)
         return;
     h2->has_large_output = true;
     server->n_large_outputs++;
 }
 
-static void end_large_output(struct h2 *h2)
+static void release_large_output_slot(struct h2 *h2)
 {
     if (h2->has_large_output)
         h2->connection->server->n_large_outputs--;
     h2->has_large_output = false;
 }
 
-/* A client that has stopped reading must not keep other connections from using large writes.  So
- * its unsent output is counted against its memory limit, and then no longer needs to be one of the
- * LARGE_OUTPUTS_MAX uncounted outputs.  Nothing changes if the memory limit is reached. */
-static void count_large_output(struct h2 *h2)
+/* Only LARGE_OUTPUT_SLOTS connections at a time may use a large output buffer.  This function takes
+ * that permission back at each timer tick, so that a client that has stopped reading cannot keep it
+ * for ever. */
+static void reclaim_large_output_slot(struct h2 *h2)
 {
     struct connection *connection = h2->connection;
     size_t unsent = evbuffer_get_length(bufferevent_get_output(connection->bev));
-    if (!h2->has_large_output ||
-        !budget_allows(connection->server->byte_budget, connection->client, unsent))
+    if (!h2->has_large_output)
+        return;
+    /* Without the slot, the unsent bytes count against the client's memory budget.  So the
+     * connection keeps its slot until the budget has room for them. */
+    if (!budget_allows(connection->server->byte_budget, connection->client, unsent))
         return;
     h2_set_counted_output(h2, unsent);
-    end_large_output(h2);
+    release_large_output_slot(h2);
 }
 
 /* ---- nghttp2's callbacks */
@@ -153,8 +158,8 @@ static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, v
 /* Appends a DATA frame to the connection's output: the header that nghttp2 has made, and `size`
  * bytes of the stream's output (h2_stream_offer_output).
  *
- * The bytes are copied.  Once they leave the stream, they no longer count against the memory limit,
- * but a reference to them would keep the whole message in memory, however large. */
+ * The bytes are copied rather than added by reference.  A reference would keep the whole message in
+ * memory, however large, after the message has stopped counting against the memory limit. */
 static int send_data(nghttp2_session *session, nghttp2_frame *frame, const uint8_t *header,
                      size_t size, nghttp2_data_source *source, void *arg)
 {
@@ -223,7 +228,7 @@ void h2_flush(struct connection *connection)
     bool has_more = true;
     for (int writes = 1; has_more && evbuffer_get_length(out) == 0; writes++) {
         h2_set_counted_output(connection->h2, 0);
-        try_large_output(connection->h2);
+        try_take_large_output_slot(connection->h2);
         has_more = fill_output(connection->h2, out);
         if (evbuffer_get_length(out) == 0)
             break;
@@ -235,7 +240,7 @@ void h2_flush(struct connection *connection)
             direct_write_all(connection->bev);
     }
     if (evbuffer_get_length(out) <= OUTPUT_MAX)
-        end_large_output(connection->h2);
+        release_large_output_slot(connection->h2);
 }
 
 static void run_pending(evutil_socket_t fd, short what, void *arg)
@@ -253,24 +258,22 @@ static void run_pending(evutil_socket_t fd, short what, void *arg)
 }
 
 /* Returns true if too many frames are queued for the client, because it sends requests faster than
- * it reads the responses.
- *
- * A client that has exceeded its memory budget gets its requests refused, but each refusal takes
- * memory until the client reads it.  So if such a client is not reading, the much lower limit
- * REFUSALS_QUEUED_MAX applies. */
+ * it reads the responses. */
 static bool is_flooding(const struct h2 *h2)
 {
     const struct http_server *server = h2->connection->server;
     size_t queued = nghttp2_session_get_outbound_queue_size(h2->session);
-    bool blocked = connection_unsent(h2->connection) > 0;
-    return queued > FRAMES_QUEUED_MAX ||
-           (blocked && queued > REFUSALS_QUEUED_MAX &&
-            !budget_allows(server->byte_budget, h2->connection->client, 0));
+    bool is_not_reading = connection_unsent(h2->connection) > 0;
+    if (queued > FRAMES_QUEUED_MAX)
+        return true;
+    if (!is_not_reading || queued <= REFUSALS_QUEUED_MAX)
+        return false;
+    /* The lower limit, REFUSALS_QUEUED_MAX, applies only to a client that is over its memory
+     * budget.  Each of its requests gets an error response, which takes yet more memory. */
+    bool is_over_budget = !budget_allows(server->byte_budget, h2->connection->client, 0);
+    return is_over_budget;
 }
 
-/* Feeds the input to nghttp2 in small slices, and writes after each slice.  Input makes nghttp2
- * queue acknowledgements and window updates.  Until those are sent, they count towards the limits
- * on queued frames, so one large read could make a well-behaved client look like a flood. */
 static void on_read(struct bufferevent *bev, void *arg)
 {
     struct h2 *h2 = ((struct connection *)arg)->h2;
@@ -278,7 +281,7 @@ static void on_read(struct bufferevent *bev, void *arg)
     struct evbuffer_iovec part;
     while (evbuffer_get_length(input) > 0) {
         evbuffer_peek(input, -1, NULL, &part, 1);
-        size_t size = MIN(part.iov_len, (size_t)INPUT_SLICE);
+        size_t size = MIN(part.iov_len, (size_t)INPUT_BATCH_MAX);
         ssize_t used = nghttp2_session_mem_recv(h2->session, part.iov_base, size);
         evbuffer_drain(input, size);
         if (!TAILQ_EMPTY(&h2->pending))
@@ -288,6 +291,8 @@ static void on_read(struct bufferevent *bev, void *arg)
             connection_abort(h2->connection);
             return;
         }
+        /* Send the queued acknowledgements and window updates before parsing more input.  If they
+         * piled up, a well-behaved client would seem to be flooding us. */
         run_pending(-1, 0, h2);
     }
 }
@@ -306,7 +311,7 @@ static void on_close(void *arg)
 {
     struct h2 *h2 = arg;
     struct h2_stream *stream;
-    end_large_output(h2);
+    release_large_output_slot(h2);
     nghttp2_session_del(h2->session);
     event_free(h2->run_event);
     TAILQ_FOREACH (stream, &h2->streams, link) {
@@ -337,7 +342,7 @@ void h2_tick(struct connection *connection)
     struct h2 *h2 = connection->h2;
     struct h2_stream *stream;
     bool may_pause = false;
-    count_large_output(h2);
+    reclaim_large_output_slot(h2);
     connection->streaming = !TAILQ_EMPTY(&h2->streams);
     if (connection->streaming)
         h2->last_active_ms = server->now_ms;

@@ -10,8 +10,8 @@
  * returns true.  The preface is recognised only in a connection's first bytes, and only on a server
  * that serves gRPC. */
 bool h2_start_if_preface(struct connection *connection, struct slice head);
-/* Enforces the timeouts of the connection and its streams.  The connection may be freed when this
- * function returns. */
+/* Enforces the timeouts of the connection and its streams.  This function may free `connection`, so
+ * the caller must not use it afterwards. */
 void h2_tick(struct connection *connection);
 /* Sends a GOAWAY frame.  The connection closes once the calls in progress have ended. */
 void h2_stop(struct connection *connection);

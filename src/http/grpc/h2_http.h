@@ -1,5 +1,5 @@
 /* h2_http.h - answers an ordinary HTTP request, as opposed to a gRPC call, on an HTTP/2 stream.
- * These functions never invoke the stream's callbacks before they return. */
+ * None of these functions calls the stream's callbacks synchronously. */
 #ifndef HTTP_GRPC_H2_HTTP_H
 #define HTTP_GRPC_H2_HTTP_H
 

@@ -33,8 +33,8 @@ enum { STREAM_OVERHEAD_BYTES = 6 * 1024 };
 /* The operations that differ between a stream with a gRPC call (grpc.c) and a stream with an
  * ordinary HTTP request (h2_http.c). */
 struct h2_protocol {
-    /* Stores bytes of the request body.  It runs inside an nghttp2 callback, so it must not call
-     * the handler. */
+    /* Stores bytes of the request body.  This runs inside an nghttp2 callback, so it must not call
+     * the server's request handler, which might re-enter nghttp2. */
     void (*add_input)(struct h2_stream *stream, struct slice bytes);
     /* Passes the request to the server's handler if enough of it has arrived, or refuses the
      * request. */
@@ -54,7 +54,8 @@ struct h2 {
     /* Dispatches the streams in `pending`, and then writes the connection's output. */
     struct event *run_event;
     bool is_scheduled;
-    /* True while the connection's output may hold LARGE_OUTPUT_MAX bytes (h2.c). */
+    /* True while this connection has permission for larger socket writes: its output limit is
+     * LARGE_OUTPUT_MAX instead of OUTPUT_MAX (h2.c). */
     bool has_large_output;
     /* The bytes of the connection's output that count against the memory limit (h2.c). */
     size_t counted_output;
@@ -90,7 +91,7 @@ struct h2_stream {
     struct evbuffer *input, *output;
     /* The number of bytes at the front of `input` that the handler has already received. */
     size_t delivered;
-    /* The largest length of `input` and of `output` since that buffer was last empty. */
+    /* The peak length of each buffer, `input` and `output`, since it was last empty. */
     size_t input_peak, output_peak;
     uint64_t message_left; /* The bytes still missing from the message that grpc_send_piece is
                               sending. */
@@ -115,11 +116,11 @@ struct h2_stream {
     enum http_method method; /* The request's method, or 0 until the headers have been validated. */
     uint64_t content_length; /* CONTENT_LENGTH_UNKNOWN if the header is absent. */
     bool body_too_large;
-    /* True if the request was refused because of the memory limit.  The stream only has that error
-     * left to send. */
+    /* True if the request was refused because of the server's memory limit.  The stream stays open
+     * only to send the error response. */
     bool is_over_limit;
-    /* True if the handler has ended the response before it was complete.  The stream is then reset
-     * once its queued output is sent. */
+    /* True if the handler has given up in the middle of the response.  The stream is reset once its
+     * queued output is sent. */
     bool aborted;
     /* The final status of a gRPC call (grpc.c). */
     enum grpc_code code;

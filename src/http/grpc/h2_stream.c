@@ -68,9 +68,11 @@ static void set_counted_bytes(struct h2_stream *stream, size_t bytes)
         count_part(stream->h2, &stream->counted, bytes);
 }
 
-/* Estimates the memory that `buffer` holds, and keeps the estimate in *peak.  The buffer's current
- * length would be too low, because each message is one allocation that is freed only when its last
- * byte is drained.  So the estimate is the buffer's largest length since it was last empty. */
+/* Estimates the memory that `buffer` uses, as its largest length since it was last empty.  *peak
+ * keeps that length between calls.
+ *
+ * The current length would be too low, because an evbuffer frees memory only in whole blocks.  For
+ * example, a 1 MiB message still takes 1 MiB when all but its last byte have been drained. */
 static size_t buffered_in(struct evbuffer *buffer, size_t *peak)
 {
     size_t length = evbuffer_get_length(buffer);
@@ -137,8 +139,8 @@ void h2_stream_add_header(struct h2_stream *stream, struct slice name, struct sl
      * expensive: with HPACK compression, one byte of input can expand to a header of 4 KiB. */
     if (stream->header_status != 0)
         return;
-    /* As in HTTP/1, the path does not count against `headers_max`.  nghttp2 limits its size to
-     * 64 KiB. */
+    /* As in HTTP/1, the path does not count against `headers_max`.  The path is still bounded,
+     * because nghttp2 rejects any header above 64 KiB. */
     if (stream->path_size == 0 && slice_equal(name, slice_text(":path")))
         stream->path_size = value.size;
     if (size > h2_server_of(stream)->config.headers_max + stream->path_size)
@@ -243,12 +245,13 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
                     evbuffer_get_length(stream->input) > stream->delivered;
     if (stream->closed)
         return server->now_ms;
-    /* Nothing is being sent or received, so no timeout applies: clients may open a stream long
-     * before they send a message on it.  If a handler is working on the request, the stream is not
-     * idle, so return the current time.  Otherwise the stream has been idle since its last
-     * input. */
-    if (!sends && !receives)
-        return stream->request != NULL ? server->now_ms : stream->input_ms;
+    /* Apply no timeout to a stream with no data in transit, because a client may open a stream long
+     * before it sends a message.  Just tell the caller since when the stream has been idle. */
+    if (!sends && !receives) {
+        bool is_being_handled = stream->request != NULL;
+        uint64_t idle_since_ms = is_being_handled ? server->now_ms : stream->input_ms;
+        return idle_since_ms;
+    }
     uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
     uint32_t timeout_ms = sends ? server->config.write_timeout_ms : server->config.body_timeout_ms;
     if (sends && stream->may_pause && !stream->ended) {

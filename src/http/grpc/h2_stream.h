@@ -33,19 +33,21 @@ void h2_set_counted_output(struct h2 *h2, size_t bytes);
  * much output is queued. */
 void h2_stream_recount(struct h2_stream *stream);
 void h2_stream_count_output(struct h2_stream *stream);
-/* Returns true if the stream may buffer `more` bytes within the memory limit.  It may close other,
- * idle connections to free memory. */
+/* Returns true if `more` additional bytes fit within the server's memory limit.  To make room, this
+ * function may close other connections that are idle. */
 bool h2_stream_fits(struct h2_stream *stream, size_t more);
-/* Passes `request` to the server's handler.  The stream takes ownership of the request.  The
- * request borrows the stream's headers and `body`. */
+/* Passes `request` to the server's handler.  The stream takes ownership of `request`.  The bytes of
+ * `body` are not copied, so they must stay valid until the handler has finished. */
 void h2_stream_call_handler(struct h2_stream *stream, struct http_request *request,
                             struct slice body);
 /* Acts on a stream's new state: starts its request, notifies its handler of input or a disconnect,
  * or frees the stream.  Never call it inside an nghttp2 callback. */
 void h2_stream_dispatch(struct h2_stream *stream);
-/* Resets the stream if its client has exceeded the body timeout or the write timeout.  Returns the
- * time at which the stream began to wait for the client, or the current time if it is not
- * waiting. */
+/* Resets the stream if its client has exceeded the body timeout or the write timeout.
+ *
+ * Returns the time since which the stream has been waiting for the client to send or read data, or
+ * the current time if it is not waiting.  The server uses this time to find idle connections to
+ * evict. */
 uint64_t h2_stream_tick(struct h2_stream *stream);
 
 #endif

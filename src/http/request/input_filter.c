@@ -36,18 +36,20 @@ static bool count_input(struct connection *connection, size_t size, struct refus
     return true;
 }
 
-/* Counts `added` more bytes of a body against the memory limit.  If bodies were counted only as
- * they arrive, many half-received bodies could fill the limit, and none could finish.  So once a
- * body exceeds SMALL_BODY_MAX, its whole Content-Length is counted. */
+/* Counts `added` more bytes of a body against the server's memory limit.  Returns false and fills
+ * `refusal` if the body does not fit. */
 static bool count_body(struct connection *connection, size_t added, struct refusal *refusal)
 {
-    uint64_t announced = connection->body_size + connection->body_left;
-    bool passes_a_multiple = connection->body_size % SMALL_BODY_MAX + added >= SMALL_BODY_MAX;
+    uint64_t announced = connection->request_size + connection->body_left;
+    bool passes_a_multiple = connection->request_size % SMALL_BODY_MAX + added >= SMALL_BODY_MAX;
     if (passes_a_multiple)
         connection->body_grew_ms = connection->server->now_ms;
-    connection->body_size += added;
-    return connection->body_size <= SMALL_BODY_MAX ||
-           count_input(connection, (size_t)MAX(connection->body_size, announced), refusal);
+    connection->request_size += added;
+    if (connection->request_size <= SMALL_BODY_MAX)
+        return true;
+    /* Reserve memory for the whole Content-Length in advance.  Otherwise many half-received bodies
+     * could use up the memory limit, and none of them could finish. */
+    return count_input(connection, (size_t)MAX(connection->request_size, announced), refusal);
 }
 
 static bool scan_chunks(struct connection *connection, size_t added, struct refusal *refusal)
@@ -75,11 +77,14 @@ static bool filter_body(struct connection *connection, size_t added, struct refu
     if (!count_body(connection, added, refusal) ||
         (chunked && !scan_chunks(connection, added, refusal)))
         return false;
-    /* Do not let evhttp read while the input ends exactly at the end of a chunk's data.  In that
-     * case evhttp moves the input's whole allocation into the body, instead of copying the chunk.
-     * A body of many one-byte chunks would then use far more memory than we count for it. */
-    if (chunked)
-        connection_let_evhttp_read(connection, connection->chunks.state != CHUNK_DATA_CR);
+    if (chunked) {
+        /* Do not let evhttp read a chunk's data until the CRLF after it has arrived, so that the
+         * read never empties the input buffer.  If a read empties a buffer, libevent hands over the
+         * whole memory block instead of copying the bytes.  A client could then tie up one block
+         * per one-byte chunk, unseen by the memory limit. */
+        bool awaits_crlf = connection->chunks.state == CHUNK_DATA_CR;
+        connection_let_evhttp_read(connection, !awaits_crlf);
+    }
     connection->body_left -= MIN(added, connection->body_left);
     bool is_complete = chunked ? connection->chunks.state == CHUNK_END : connection->body_left == 0;
     if (is_complete)
@@ -104,9 +109,8 @@ static bool pass_head(struct connection *connection, size_t rest, struct refusal
     }
     connection->chunks = (struct chunk_scanner){ 0 };
     connection->body_left = head->content_length;
-    /* `body_size` is what count_body will count against the memory limit for the whole request.  So
-     * it starts with the bytes already counted for the headers (0 if they are small). */
-    connection->body_size = connection->buffered;
+    size_t counted_header_bytes = connection->buffered;
+    connection->request_size = counted_header_bytes;
     connection_set_phase(connection, PHASE_BODY);
     return filter_body(connection, rest, refusal);
 }

@@ -25,11 +25,10 @@ static const char *parse_one(struct slice text, struct query *query, unsigned ch
         return "a percent sign in the query must be followed by two hex digits";
     if (memchr(name, '\0', size) != NULL)
         return "the name of a query parameter contains a NUL byte";
+    /* There is room for the NUL.  `space` is as long as the raw query plus one byte, and the
+     * separators '=' and '&' are not copied into it. */
     name[size] = '\0';
     parameter->name = (const char *)name;
-    /* The name's NUL cannot overflow `space`.  The '=' or '&' after the name is not copied, which
-     * leaves a byte for the NUL.  For a name at the very end of the query, `space` has one extra
-     * byte. */
     *space += size + 1;
     if (!percent_decode(value, true, *space, &size))
         return "a percent sign in the query must be followed by two hex digits";

@@ -215,8 +215,9 @@ void http_request_set_client(struct http_request *request, uint64_t client)
 
 void http_request_notice_hang_up(struct http_request *request)
 {
-    /* The end of an HTTP/2 stream is always reported at once. */
-    if (request->connection == NULL || request->stream != NULL)
+    /* HTTP/2 needs no action here, because it always reports a hang-up at once. */
+    bool is_http2 = request->stream != NULL;
+    if (request->connection == NULL || is_http2)
         return;
     request->notices_hang_up = true;
     connection_resume_reading(request->connection);

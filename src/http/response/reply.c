@@ -101,14 +101,13 @@ static void finish_if_written(struct bufferevent *bev, void *arg)
     int fd = connection->fd;
     if (connection_unsent(connection) > 0)
         return;
-    /* The connection must close after this response, but the client may still be sending.  If we
-     * told evhttp that the response has ended, evhttp would close the socket immediately.  The
-     * client would then get a TCP reset, and might lose the response.  So leave the request open in
-     * evhttp until the connection is freed.
-     *
-     * The open request keeps its headers in memory.  Count them against the memory limit, unless
-     * they are small. */
-    if (connection->head.close && !connection->head.is_last_request) {
+    bool client_may_send_more = !connection->head.is_last_request;
+    /* Closing a socket while the client is sending causes a TCP reset, and the client might lose
+     * the response.  evhttp closes the socket as soon as we tell it that the response has ended.
+     * So do not tell evhttp, and close the connection gracefully ourselves. */
+    if (connection->head.close && client_may_send_more) {
+        /* evhttp keeps the request's headers until the connection is freed.  Count them against the
+         * memory limit, unless they are small. */
         size_t head_size = connection->head.size;
         connection_set_buffered(connection, head_size > SMALL_BODY_MAX ? head_size : 0);
         connection_close_gracefully(connection);

@@ -18,13 +18,15 @@ struct connection *reply_claim(struct http_request *request);
  * written at once, the loop calls `on_written` later. */
 void reply_start(struct http_request *request, const struct response *response,
                  bufferevent_data_cb on_written);
-/* Sends what evhttp has just added to the connection's output.  Call this after each evhttp
- * function that writes: evhttp installs its own bufferevent callbacks then, and this function
- * replaces them with ours.  `before` is the length of the output before the evhttp call.  If not
- * all output can be written at once, the event loop calls `on_written` later. */
+/* Sends what evhttp has just added to the connection's output.  If not all of it can be written at
+ * once, the event loop calls `on_written` later.  `before` is the length that the output had before
+ * evhttp added to it, and tells this function which bytes are new.
+ *
+ * Call this after each evhttp function that writes.  Those functions replace our bufferevent
+ * callbacks with evhttp's, and this function restores ours. */
 void reply_flush(struct connection *connection, size_t before, bufferevent_data_cb on_written);
-/* Frees a request that has been answered.  If the connection has already closed, evhttp no longer
- * owns its own request object (`request->ev`), so this frees that object as well. */
+/* Frees a request that has been answered.  While the connection is open, evhttp owns `request->ev`.
+ * If the connection has closed, this function frees `request->ev` too. */
 void reply_drop(struct http_request *request);
 /* Ends a response that reply_start began, and frees the request.  If `chunked` is set, it first
  * sends the final, empty chunk. */

@@ -64,11 +64,16 @@ void refusal_build_response(const struct connection *connection, const struct re
     response_init(&out->response, refusal->status, "application/json", size, headers, n);
 }
 
+/* Returns true if a refused request should get no response, only a closed connection or stream.  A
+ * browser's EventSource reconnects after a close, but gives up for good after an error status. */
 bool refusal_omits_response(const struct refusal *refusal, struct slice headers)
 {
     static const char type[] = "text/event-stream";
-    return (refusal->status == 408 || refusal->status == 429) && headers.size > 0 &&
-           memmem(headers.data, headers.size, type, sizeof type - 1) != NULL;
+    bool is_temporary = refusal->status == 408 || refusal->status == 429;
+    if (!is_temporary || headers.size == 0)
+        return false;
+    bool is_from_event_source = memmem(headers.data, headers.size, type, sizeof type - 1) != NULL;
+    return is_from_event_source;
 }
 
 /* Writes a response's status line and headers to `out`.  We cannot use evhttp for this, because
@@ -88,19 +93,18 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     struct evbuffer *out = bufferevent_get_output(connection->bev);
     size_t before = evbuffer_get_length(out);
     struct slice unparsed = { 0 };
-    /* The response to a HEAD request must have no body.  Looking for HEAD is necessary only in
-     * PHASE_HEAD, while the request line and headers are being read.  A later refusal is about the
-     * request's body, and the server never reads the body of a HEAD request. */
-    bool is_head = false;
     struct error_response error;
-    if (connection->phase == PHASE_HEAD) {
+    bool is_reading_headers = connection->phase == PHASE_HEAD;
+    if (is_reading_headers)
         unparsed = slice_of(evbuffer_pullup(in, -1), evbuffer_get_length(in));
-        is_head = slice_has_prefix(unparsed, slice_text("HEAD "));
-    }
+    /* The response to the method HEAD must have no body.  Such a request can be refused only while
+     * its headers are being read, because the server never reads a body for it. */
+    bool is_head_request = is_reading_headers && slice_has_prefix(unparsed, slice_text("HEAD "));
     refusal_build_response(connection, refusal, &error);
     if (!refusal_omits_response(refusal, unparsed)) {
         write_head(out, connection->server->date, &error.response);
-        require_memory(evbuffer_add(out, error.body.data, is_head ? 0 : error.body.size) == 0);
+        size_t body_size = is_head_request ? 0 : error.body.size;
+        require_memory(evbuffer_add(out, error.body.data, body_size) == 0);
     }
     connection->server->stats.bytes_out += evbuffer_get_length(out) - before;
     connection_close_gracefully(connection);

@@ -51,12 +51,10 @@ bool refusal_overloaded(struct refusal *refusal, const struct http_server *serve
 void refusal_build_response(const struct connection *connection, const struct refusal *refusal,
                             struct error_response *out);
 /* Returns true if the server should refuse the request by closing its connection or stream, without
- * a response.  `headers` is any text that includes the value of the request's Accept header.
+ * a response.  That is the case for a temporary error (408 or 429) if the client is a browser's
+ * EventSource, which reconnects after a close but gives up for good after an error status.
  *
- * The result is true if the error is temporary (408 or 429) and the client is a browser's
- * EventSource.  An EventSource reconnects after a close, but gives up for good on any status other
- * than 200.  The server cannot send a 200 with an error event either, because only the request's
- * handler knows the CORS headers that such a response needs. */
+ * `headers` is either the request's raw headers, or just the value of its Accept header. */
 bool refusal_omits_response(const struct refusal *refusal, struct slice headers);
 /* Answers the current HTTP/1 request with an error and closes the connection.  Use it for a request
  * that evhttp has not yet passed to us. */

@@ -15,7 +15,9 @@
 
 /* Records that a backup has every write that was made before `time_ms`. */
 void backup_lag_note(struct node *node, uint64_t time_ms);
-/* Returns the lag, which is at least 1, or 0 if no backup follows the cluster. */
+/* Returns how far the continuous backup is behind: the current time minus the time up to which the
+ * backup has every write.  0 means that there is no continuous backup, so a real lag of 0 is
+ * returned as 1. */
 uint64_t backup_lag_ms(const struct node *node);
 
 #endif

@@ -1,11 +1,10 @@
 /* blocked_links.c - works out which members could replicate entries to a majority while some
  * network links are blocked.  A blocked link carries small messages but loses large ones.  Each
- * member reports its own blocked links.  A leader that is blocked from a majority steps down if
- * another member could do better.
+ * member reports its own blocked links.  A leader steps down if blocked links keep its entries from
+ * reaching a majority, while another voter's entries could reach one.
  *
- * A link counts as working until a large message has stalled on it.  So the new leader may find
- * that its own links are blocked too, and step down in turn.  This does not go on for ever: once
- * every member has tried and reported its blocked links, the last leader stays. */
+ * A member may discover its blocked links only when it becomes leader and sends large messages.  So
+ * several leaders may step down in a row, but only until all blocked links are known. */
 #include "blocked_links.h"
 
 #include "../membership/configs.h"

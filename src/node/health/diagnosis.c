@@ -5,7 +5,7 @@
 
 enum {
     /* This node's log writes or round trips count as slow only if they take longer than SLOW_US,
-     * and also more than SLOW_FACTOR as long as those of a majority of the voters. */
+     * and also more than SLOW_FACTOR times as long as those of a majority of the voters. */
     SLOW_US = 50 * 1000,
     SLOW_FACTOR = 5,
     /* A round trip counts as slow only if it also exceeds the election timeout divided by this

@@ -2,10 +2,9 @@
  * their states.  The Raft core is not involved.
  *
  * In each *round*, the leader asks every node, including itself, for the digest of its state at one
- * log index.  Nodes remember only their recent digests, so the leader picks its last index, which
- * no node can be far beyond.  Each node replies once it has applied that entry.  A digest that a
- * majority of the voters reports is the *agreed* digest.  The leader sends the agreed digest to the
- * nodes, and each node compares it with its own.
+ * log index.  Each node replies once it has applied that entry.  A digest that a majority of the
+ * voters reports is the *agreed* digest.  The leader sends the agreed digest to the nodes, and each
+ * node compares it with its own.
  *
  * A node whose own digest differs stops serving.  But the leader may be faulty and have sent a
  * wrong digest, so the node asks the other members for their digests.  If a majority, counting the
@@ -84,10 +83,8 @@ struct digests {
     /* On the leader, true if a member was asked for its digest in this round, and replied that it
      * cannot supply one.  The next round then need not wait for this round to time out. */
     bool has_failed_reply;
-    /* True if digest_run has news to act on.  The flag is set in two cases:
-     *   - This node has changed its verdict on whether its state differs from the majority's.
-     *   - This node is the leader, and has just applied the entry at which the current round
-     *     compares digests.  So the leader now knows its own digest. */
+    /* Tells the next digest_run that there is news: either statemachine_divergence() has a new
+     * value, or this node is the leader and its own digest for the current round is now ready. */
     bool changed;
 };
 
@@ -244,12 +241,11 @@ static void log_agreeing_peer(struct peer *peer, raft_index index)
     peer->digest.logged = false;
 }
 
-/* On the leader, asks the members for the digests (checksums) of their states.  If the comparison
- * of the digests has already ended, the same message also carries the result.
+/* On the leader, sends a digest request to each member that needs one.  The request asks for the
+ * hash of the member's state at the log index `d->index`.  After the leader has compared the
+ * members' replies, it sends the same request again to announce the result.
  *
- * With `is_periodic`, the message goes to all members, and otherwise only to those that have not
- * been sent the result.  Always skipped are witnesses, members that have replied DIGEST_DIVERGED,
- * and members whose digest matches and that have been sent the result. */
+ * `is_periodic` is true for the regular resend, which makes up for lost messages. */
 static void send_requests(struct node *node, bool is_periodic)
 {
     const struct digests *d = node->digests;
@@ -263,9 +259,11 @@ static void send_requests(struct node *node, bool is_periodic)
             log_diverged_peer(peer, d->index);
         else if (agrees)
             log_agreeing_peer(peer, d->index);
-        bool is_finished = knows_it_differs || peer->witness || (agrees && peer->digest.notified);
+        bool is_finished = knows_it_differs || (agrees && peer->digest.notified);
+        if (is_finished || peer->witness)
+            continue;
         bool lacks_result = ended && !peer->digest.notified;
-        if (is_finished || !(is_periodic || lacks_result))
+        if (!is_periodic && !lacks_result)
             continue;
         peer->digest.notified = ended;
         send_request(node, peer);
@@ -279,6 +277,7 @@ static void begin_round(struct node *node, uint64_t now_ms)
     d->round = ++node->next_request;
     d->round_term = node->term;
     d->round_ms = now_ms;
+    /* Compare at the newest index, because the nodes forget the digests of older entries. */
     d->index = raft_last_index(node->raft);
     d->decided = d->undecided = d->has_failed_reply = false;
     for (uint32_t i = 0; i < node->n_peers; i++)
@@ -337,10 +336,8 @@ static void count_votes(struct node *node, struct count *count)
     }
 }
 
-/* Decides the current comparison of the voters' digests (checksums of their state).  If a majority
- * has reported the same digest, that digest is the agreed one.  Otherwise the missing replies may
- * still produce a majority.  So the function concludes that there is none only after all voters
- * have replied, or after a timeout. */
+/* Compares the digests (state checksums) that the voters have reported in this round.  If a
+ * majority has the same digest, that digest becomes the agreed one. */
 static void decide(struct node *node)
 {
     struct digests *d = node->digests;
@@ -357,6 +354,7 @@ static void decide(struct node *node)
     }
     bool late = node_now(node) >= d->round_ms + raft_network_timeout(node->raft);
     bool has_majority_replied = count.n > count.voters / 2;
+    /* The missing replies may still give one digest a majority. */
     bool awaits_replies = count.n < count.voters && !late;
     if (d->undecided || !has_majority_replied || awaits_replies)
         return;
@@ -417,10 +415,9 @@ void digest_on_request(struct node *node, raft_id from, const struct frame *fram
         return; /* This digest request was delayed, and the leader has since sent a newer one. */
     d->round_term = node->term;
     d->round = frame->request;
-    /* The request carries the digest on which a majority agreed at `agreed_index`.  This node
-     * stores that digest until it has applied that index and can compare.  Do not overwrite a
-     * stored digest that is still waiting: on a node that always lags, the index would keep moving
-     * ahead, and no comparison would ever happen. */
+    /* Store the majority's digest in `d->agreed`, to compare it with our own once we have applied
+     * its log index.  But keep the previous one if we have not reached its index yet.  Otherwise a
+     * node that always lags would replace each digest before it could compare it. */
     if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
         d->agreed = (struct digest_sample){ frame->digest.agreed_index, frame->digest.agreed };
         d->is_agreed_firsthand = false;

@@ -17,9 +17,9 @@ void digest_start(struct node *node);
 void digest_applied(struct node *node);
 /* On the leader, periodically asks the members for their digests (hashes of their state).
  *
- * On any node, returns true when this node's data has been found to differ from the other members'.
- * The caller must then fail the pending requests.  One finding makes the function return true at
- * least once, but not on every later call. */
+ * On any node, returns true if this node's data has newly been found to differ from the other
+ * members'.  The caller must then fail the pending requests.  Later calls may return false although
+ * the data still differs. */
 bool digest_run(struct node *node, uint64_t now_ms);
 uint64_t digest_deadline(const struct node *node);
 /* These two functions handle a peer's request for the digest of this node's state (FRAME_DIGEST),
@@ -27,8 +27,9 @@ uint64_t digest_deadline(const struct node *node);
 void digest_on_request(struct node *node, raft_id from, const struct frame *frame);
 void digest_on_reply(struct node *node, raft_id from, const struct frame *frame);
 /* Call when this node's committed entry at `index` differs from the entry that the rest of the
- * cluster has there.  The node then stops serving clients until a majority has confirmed that the
- * node's state has the right digest (hash). */
+ * cluster has there.  The node's data is then suspect, so the node stops serving clients.  It
+ * resumes only if a later comparison shows that its state has the same digest (hash) as the
+ * majority's. */
 void digest_contradicted(struct node *node, raft_index index);
 /* Returns the log index at which the digests are currently being compared. */
 raft_index digest_round_index(const struct node *node);

@@ -1,9 +1,9 @@
 /* health_probes.c - exchanges status reports between the members, and measures the disk, the links
  * and the clocks.
  *
- * A latency should show a bad disk or link, not a burst of load.  Load delays only some samples,
- * but a bad disk or link delays all of them.  So the latency is taken as the minimum of the last
- * few samples. */
+ * The latency of a disk or link is measured as the minimum of the last few samples.  A burst of
+ * load delays only some samples, so it does not raise the minimum.  A faulty disk or link delays
+ * all samples, so it does. */
 
 #include "health_probes.h"
 
@@ -51,13 +51,13 @@ struct probes {
     /* The time of this node's next health check and status report to the other members. */
     uint64_t check_ms;
     uint64_t started_us;
-    /* The counter space_sample.changes rises whenever this node's free space changes so much that
-     * it must be reported at once.  This is the counter's value at the last report. */
+    /* The value of space_sample.changes when this node last reported its free space.  If the two
+     * differ, the free space has changed enough to need a new report at once. */
     uint32_t space_changes;
-    /* The leader to which this node has last reported its free space. */
+    /* The leader to which this node last reported its free space.  A new leader does not know that
+     * figure yet, so a change of leader triggers a report. */
     raft_id space_leader;
-    /* The longest time for which this node expects to block on its disk (latency_pause_ms), as last
-     * reported to all members. */
+    /* How long a disk read might block this node's event loop, as last reported to all members. */
     uint32_t pause_ms;
     enum health health; /* This node's health in the last report to all members. */
     struct timings disk;
@@ -123,12 +123,8 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     blob_unref(roster);
 }
 
-/* Handles a lost connection to a peer.
- *
- * A peer can announce that it may fall silent while it waits for its disk (`pause_ms`), and this
- * node then lengthens its timeouts.  But a peer that is only waiting for its disk keeps its
- * connections open.  A lost connection means a real failure, so this function cancels the longer
- * timeouts. */
+/* Call when the connection to the peer `id` is lost.  Stops this node from basing its timeouts on
+ * that peer. */
 void probes_peer_lost(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
@@ -136,11 +132,14 @@ void probes_peer_lost(struct node *node, raft_id id)
         return;
     bool has_witness =
         configs_data_voters(configs_current(node)) < configs_voters(configs_current(node));
-    /* With `peer` lost, a commit may need the acknowledgement of the witness (a voter without
-     * data), which can be much farther away.  Timeouts that are based on the round trip to `peer`
-     * would then be too short, so discard that measurement at once. */
+    /* Raft's timeouts are derived from the round-trip time to the nearest majority.  Without
+     * `peer`, a majority may need the witness (a voter without data), which can be much farther
+     * away.  So expire the measured round trip to `peer` now, or the timeouts would stay too
+     * short. */
     if (has_witness)
         peer->probe.valid_until_ms = 0;
+    /* This node adds `pause_ms` to its timeouts, in case the peer is only waiting for its disk.  A
+     * disk wait does not close connections, so this failure is real.  Cancel the extra time. */
     if (peer->report.pause_ms == 0)
         return;
     peer->report.pause_ms = 0;
@@ -358,12 +357,12 @@ void probes_run(struct node *node)
         diagnoses ? (uint32_t)min_u64(degraded_after_ms / ONSET_CHECKS, REPORT_MS) : REPORT_MS;
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     probes->check_ms = now_ms + every_ms;
-    /* A node that is not in the configuration normally sends no status reports.  One exception is a
-     * node whose removal is not committed yet.  That node may still campaign, because it may be the
-     * only one that can be elected (may_campaign).  Its election timeout depends on round-trip
-     * times, and the status reports are what measures those times. */
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
-    if (self < 0 && !campaigns && !node->modes.stateless && !node_is_witness(node))
+    bool is_outsider = self < 0 && !node->modes.stateless && !node_is_witness(node);
+    /* A node that is being removed can still be a candidate until the removal is committed.  Its
+     * election timeout depends on round-trip times, which it measures by timing the replies to its
+     * status reports.  So an outsider sends reports while it campaigns, and otherwise none. */
+    if (is_outsider && !campaigns)
         return;
     bool measures = self >= 0 && !configs_bootstrapping(node) && !node_is_witness(node);
     /* Measure the links to the peers even if health diagnosis is turned off, because the leader

@@ -35,9 +35,10 @@ void probes_notify_chosen_leader(struct node *node, raft_id successor);
  * UINT32_MAX if that is unknown. */
 uint32_t probes_majority_us(const struct node *node, raft_id id);
 
-/* These two functions copy the latest measurements of latencies and clocks into a status
- * response. */
+/* Fills in the fields of `out` that say whether this node is degraded, how long its round trip to a
+ * majority takes, and how far its clock is off. */
 void probes_status(const struct node *node, struct node_status *out);
+/* Fills in the latest latencies and clock offset of the member `member->id`. */
 void probes_member(const struct node *node, struct node_member *member);
 
 #endif

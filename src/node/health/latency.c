@@ -1,5 +1,4 @@
-/* latency.c - works out from the members' reports how fast a majority of the cluster writes, and
- * compares this node's disk with that speed.
+/* latency.c - detects that this node's disk has stalled, and adapts the timeouts to slow disks.
  *
  * A slow disk is not a fault by itself, because all disks may be equally slow or overloaded.  This
  * node's disk counts as *stalled* in two cases:
@@ -7,9 +6,8 @@
  *   - The other members have already committed an entry, and this node's write of that entry has
  *     been pending for several times as long as a majority needs.
  *
- * This file also keeps a brief stop of the disk from causing timeouts.  If the event loop reads a
- * page that is not in the page cache, it blocks until the disk answers.  The node sends no
- * heartbeats meanwhile, and cannot tell its peers why.
+ * A slow read can make a node look dead.  If the event loop reads a page that is not in the page
+ * cache, the loop blocks until the disk answers, and the node sends no heartbeats meanwhile.
  *
  * So a node warns its peers in advance if it has recently waited for pages, or if its state is
  * larger than memory.  It announces a *pause*, the time for which it may fall silent.  The peers
@@ -38,30 +36,29 @@ enum {
     /* If a log write takes this long, this node's disk counts as stalled, even if the other members
      * are slow too. */
     HUNG_MS = 2 * WRITE_MAX_MS,
-    /* This node's disk counts as stalled if a log write is still pending although the other voters
-     * have committed its entries.  The write must also have taken at least this many times as long
-     * as the majority's recent writes. */
+    /* A log write must take at least this many times as long as the majority's recent writes before
+     * this node's disk counts as stalled. */
     STALL_FACTOR = 4,
-    /* A disk counts as stalled only after this many election timeouts.  If the disk pauses for less
-     * time, waiting for it costs less than changing the leader. */
+    /* The disk counts as stalled only after a log write has been pending for this many election
+     * timeouts.  Waiting out a shorter stall costs less than changing the leader. */
     STALL_MIN_TIMEOUTS = 3,
     /* The timeout for a client request is the duration of one commit, multiplied by this factor.
      * That leaves time for an election, for the writes queued before the request, and for the
      * request's own commit. */
     REQUEST_TIMEOUT_FACTOR = 8,
-    /* A node reports to its peers how long a blocked disk read might keep it from sending messages.
-     * The estimate is its recent total wait for disk reads, multiplied by this factor: 3 ms of
-     * waiting gives 300 ms.  The factor is large because a stalled read takes far longer than an
-     * ordinary one. */
+    /* A heuristic for predicting how long a disk read might block the event loop: multiply the
+     * total time of the recent disk waits by this factor.  The factor is large because a read that
+     * normally takes 3 ms can take 300 ms when the disk stalls. */
     PAUSE_ESTIMATE_FACTOR = 100,
     /* The upper limit of the pause that is estimated with PAUSE_ESTIMATE_FACTOR.  A node whose
      * state does not fit into memory always uses this limit, because any read may block on the
      * disk. */
     PAUSE_ESTIMATE_MAX_MS = 700,
-    /* A node reports to its peers how long it may fall silent while it waits for its disk.  It
-     * reports at least PEAK_WAIT_FACTOR times its longest recent wait, but at most PAUSE_MAX_MS. */
+    /* A node warns its peers that a disk read may silence it for some time, called the pause.  A
+     * pause that is shorter than this multiple of the longest recent disk wait is raised to that
+     * multiple. */
     PEAK_WAIT_FACTOR = 4,
-    PAUSE_MAX_MS = 2000,
+    PAUSE_MAX_MS = 2000, /* The longest pause that a node announces or allows for. */
 };
 
 #define UNKNOWN UINT64_MAX
@@ -72,9 +69,8 @@ struct latency {
     uint64_t peak_write_ms;
     /* The longest time that one loop iteration has recently waited for the disk. */
     uint64_t peak_wait_us;
-    /* latency_page_wait_us is the total time that the event loop has ever waited for the disk.
-     * Subtracting `forgotten_us` from that total leaves the recent waiting time.  decay() raises
-     * `forgotten_us` so that old waits fade. */
+    /* The part of the event loop's total disk wait (latency_page_wait_us) that no longer counts as
+     * recent.  decay() raises this value every second, so that old waits fade. */
     uint64_t forgotten_us;
     /* The time of the next run of decay().  That function lets old measurements fade: it reduces
      * `peak_write_ms`, `peak_wait_us` and the total of the recent disk waits. */
@@ -187,7 +183,7 @@ static void decay(struct node *node, uint64_t now_ms)
     latency->forgotten_us += recent_waits_us(node) / SMOOTHING;
 }
 
-static void update_peak(struct latency *latency, uint64_t write_ms)
+static void note_majority_write_time(struct latency *latency, uint64_t write_ms)
 {
     latency->peak_write_ms = max_u64(latency->peak_write_ms, min_u64(write_ms, WRITE_MAX_MS));
 }
@@ -217,12 +213,11 @@ static void check_disk(struct node *node, uint64_t now_ms)
 {
     struct pending_write oldest = log_writer_oldest(node, now_ms);
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
-    /* An uncommitted write that is `age_ms` old shows that the majority needs at least that long
-     * too.  So raise `peak_write_ms`, the majority's longest recent write time, from which the
-     * stall timeout is computed.  Otherwise this disk would count as stalled when all disks are
-     * slow. */
+    /* `oldest` is this node's oldest unfinished log write.  If its entries are not committed yet, a
+     * majority is taking just as long to write them.  Record that, so that this disk is not blamed
+     * when all disks are slow. */
     if (!committed)
-        update_peak(node->latency, oldest.age_ms);
+        note_majority_write_time(node->latency, oldest.age_ms);
     uint64_t limit_ms = stall_timeout_ms(node, node->latency->peak_write_ms);
     bool stalled = oldest.age_ms >= HUNG_MS || (committed && oldest.age_ms >= limit_ms);
     if (stalled && !node->modes.disk_stalled)
@@ -246,7 +241,7 @@ void latency_run(struct node *node)
     latency->waited_us += wait_us;
     latency->peak_wait_us = max_u64(latency->peak_wait_us, wait_us);
     decay(node, now_ms);
-    update_peak(latency, majority.write_ms);
+    note_majority_write_time(latency, majority.write_ms);
     check_disk(node, now_ms);
     uint64_t commit_ms = latency->peak_write_ms + majority.round_trip_ms;
     atomic_store_explicit(&node->request_timeout_ms, (uint32_t)(REQUEST_TIMEOUT_FACTOR * commit_ms),

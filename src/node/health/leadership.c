@@ -50,16 +50,17 @@ static const struct {
      * example because the two nodes share storage.  A member then qualifies as successor only if
      * its health has been unchanged for an election timeout. */
     bool needs_stable_health;
-    /* True if this reason for giving up the leadership is so minor that a failed transfer would be
-     * worse than no transfer.  The successor must then report working links to a majority. */
-    bool is_optional;
+    /* True if the successor must have working links to a majority of the voters.  An optional
+     * handover, such as one for --leader-priority, is not worth the risk of a badly connected
+     * leader. */
+    bool needs_majority_links;
 } REASONS[] = {
     [YIELD_REQUESTED] = { .name = "requested", .worst_successor = HEALTH_FULL },
     [YIELD_REMOVED] = { .name = "removed", .worst_successor = HEALTH_FULL },
     [YIELD_PRIORITY] = { .name = "priority",
                          .worst_successor = HEALTH_OK,
                          .needs_stable_health = true,
-                         .is_optional = true },
+                         .needs_majority_links = true },
     [YIELD_STOPPING] = { .name = "stopping", .worst_successor = HEALTH_BEHIND },
     [YIELD_DISK] = { .name = "disk",
                      .worst_successor = HEALTH_BEHIND,
@@ -69,7 +70,7 @@ static const struct {
     [YIELD_DEGRADED] = { .name = "degraded",
                          .worst_successor = HEALTH_OK,
                          .needs_stable_health = true,
-                         .is_optional = true },
+                         .needs_majority_links = true },
 };
 
 /* The pause between two attempts to give up the leadership.  The pause begins at `since_ms`, the
@@ -152,7 +153,7 @@ static bool is_eligible(const struct node *node, const struct yield *yield, raft
     if (REASONS[yield->reason].needs_stable_health &&
         health_age_ms(node, id) < node->config.election_max_ms)
         return false;
-    if (REASONS[yield->reason].is_optional && !reaches_majority(node, id))
+    if (REASONS[yield->reason].needs_majority_links && !reaches_majority(node, id))
         return false;
     return health_of(node, id) <= REASONS[yield->reason].worst_successor &&
            peer->report.space.free_bytes >= yield->free_bytes;
@@ -186,16 +187,14 @@ static bool is_better(struct rank a, struct rank b)
     return false;
 }
 
-/* Returns true if a leadership transfer has failed in this term, and `member` has been silent ever
- * since.  The caller must treat such a member as down.
- *
- * Example: the leader A tries a transfer to B, whose disk hangs.  B cannot store its new term, and
- * stops answering.  If a second transfer silenced C in the same way, A would lose its majority.  So
- * B must not count as a working voter when A considers another transfer. */
-static bool is_silent_since_failure(const struct node *node, const struct raft_progress *member)
+/* Returns true if a leadership transfer has timed out in this term, and `member` has not answered
+ * since then. */
+static bool is_silent_since_failed_transfer(const struct node *node,
+                                            const struct raft_progress *member)
 {
     const struct leadership *l = node->leadership;
-    return l->last.term == node->term && member->id != node->config.identity.id &&
+    bool has_transfer_failed = l->last.term == node->term;
+    return has_transfer_failed && member->id != node->config.identity.id &&
            member->last_contact < l->last.until_ms;
 }
 
@@ -206,14 +205,20 @@ static raft_id choose_successor(const struct node *node, const struct yield *yie
     uint64_t health[RAFT_MEMBERS_MAX];
     uint32_t n = raft_progress(node->raft, members);
     for (uint32_t i = 0; i < n; i++) {
-        health[i] = is_silent_since_failure(node, &members[i]) ? HEALTH_DOWN
-                                                               : health_of(node, members[i].id);
+        /* A leadership transfer makes its target write a new term to disk.  If a transfer has timed
+         * out, the target may be stuck in that write.  So count a member as down until it answers
+         * again. */
+        health[i] = is_silent_since_failed_transfer(node, &members[i])
+                        ? HEALTH_DOWN
+                        : health_of(node, members[i].id);
         if (!members[i].voter || health[i] == HEALTH_DOWN ||
             !is_eligible(node, yield, members[i].id))
             continue;
         if (best == NULL || is_better(rank_of(node, &members[i]), rank_of(node, best)))
             best = &members[i];
     }
+    /* Choose nobody unless a majority is neither hung nor down.  Each further transfer could leave
+     * one more voter stuck on its disk. */
     bool can_vote = raft_majority_bound(node->raft, health) < HEALTH_HUNG;
     return best != NULL && can_vote ? best->id : 0;
 }
@@ -271,21 +276,23 @@ raft_id leadership_yield(struct node *node, struct yield yield)
     return to;
 }
 
+static bool has_or_just_had_leader(const struct node *node)
+{
+    return node->leader != 0 || node->now_ms < node->leader_lost_ms + node_election_ms(node);
+}
+
 /* Returns true if this node should neither lead nor campaign for now, because its links drop large
- * messages.  That applies only if this node's entries cannot reach a majority, while another
- * voter's entries could.
- *
- * On a leader, true makes the node step down, with exponential backoff between attempts.  On a
- * follower, the result is true only until there has been no leader for node_election_ms.  The
- * follower must then campaign, because the better connected voter may be unable to win: a witness
- * (a voter without data) refuses candidates whose log is behind. */
+ * messages and another voter is better connected. */
 static bool is_unfit_due_to_links(struct node *node)
 {
     struct backoff *backoff = &node->leadership->step_down;
     if (!blocked_links_update(node) || !blocked_has_successor(node))
         return false;
+    /* Let the better connected voter campaign first.  That voter may be unable to win, so a
+     * follower holds back for only one election timeout after losing its leader. */
     if (node->role != RAFT_LEADER)
-        return node->leader != 0 || node->now_ms < node->leader_lost_ms + node_election_ms(node);
+        return has_or_just_had_leader(node);
+    /* If this node keeps being re-elected, it waits longer each time before it steps down again. */
     if (timeouts_since(node, backoff) < backoff->timeouts)
         return false;
     log_warn("stepping down: entries reach no majority from this node", "term=%" PRIu64,

@@ -29,11 +29,11 @@ enum health health_own(const struct node *node)
         return HEALTH_STOPPING;
     if (node_is_behind(node))
         return HEALTH_BEHIND;
-    if (space->report.free_bytes < space->step_bytes || node->health_cap == HEALTH_FULL)
+    if (space->report.free_bytes < space->step_bytes || node->best_reportable_health == HEALTH_FULL)
         return HEALTH_FULL;
     if (node->modes.rewriting)
         return HEALTH_DEFRAGMENTING;
-    return node->symptoms != 0 || node->degraded != 0 ? HEALTH_SLOW : node->health_cap;
+    return node->symptoms != 0 || node->degraded != 0 ? HEALTH_SLOW : node->best_reportable_health;
 }
 
 static bool is_recent(const struct node *node, const struct peer *peer, uint64_t contact_ms)
@@ -103,16 +103,18 @@ enum health health_of_majority(const struct node *node, const struct raft_member
     return HEALTH_DOWN;
 }
 
-/* Returns true if `peer` is known to have run at or after `since_ms`.  Either this node has
- * received a message from the peer, or the last status report of another member says that the peer
- * answers.  Such a report counts for as long as it is valid, and not just when it arrives.
- * Otherwise the peer would seem dead between two reports. */
+/* Returns true if this node or another member has heard from `peer` at or after `since_ms`. */
 static bool was_heard_since(const struct node *node, const struct peer *peer, uint64_t since_ms)
 {
-    for (const struct peer *other = node->peers; other < node->peers + node->n_peers; other++)
-        if (other->member && other->report_valid_until_ms > since_ms &&
-            measured_round_trip_us(&other->report.measured, peer->id) > 0)
+    for (const struct peer *other = node->peers; other < node->peers + node->n_peers; other++) {
+        /* A status report lists the peers that its sender can reach.  Reports arrive only
+         * periodically, so trust the list until the report expires. */
+        if (!other->member || other->report_valid_until_ms <= since_ms)
+            continue;
+        bool reaches_peer = measured_round_trip_us(&other->report.measured, peer->id) > 0;
+        if (reaches_peer)
             return true;
+    }
     return peer->last_contact_ms >= since_ms;
 }
 
@@ -164,8 +166,8 @@ static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
         record->verdict_ms = now_ms;
     record->verdict = verdict;
     count_down_time(node, peer, now_ms);
-    /* This check has no timer, and runs when the leader wakes up to send heartbeats.  Schedule it
-     * half a heartbeat interval ahead, so that it is certainly due at the next wakeup. */
+    /* Repeat this check each time the leader wakes up to send heartbeats.  With a delay of a full
+     * interval, a slightly early wakeup would skip the check, so use half an interval. */
     record->check_ms = now_ms + node->config.heartbeat_ms / 2;
 }
 

@@ -1,14 +1,15 @@
 /* probation.c - keeps a node whose disk was faulty from becoming the leader, until the disk has
  * proved to be healthy again.
  *
- * Some disk faults show only when clients write.  A slow disk looks healthy while it is idle, and
- * so does a disk that has space only for small writes.  Without this file, a node with such a disk
- * and a high --leader-priority would take the leadership, give it up at the next write, and take it
- * again, over and over.
+ * A slow or nearly full disk looks healthy while it is idle.  A node with such a disk and a high
+ * --leader-priority could take the leadership, give it up at the next write, and take it again,
+ * over and over.
  *
- * So a disk that was slow must first complete several quick writes in a row.  If clients make no
- * writes, the node makes test writes.  Faults of the network or the clock need no probation,
- * because the node measures those all the time. */
+ * So a disk that was full must first have enough free space again.  A disk that was slow must first
+ * complete several quick writes in a row.  If clients make no writes, the node makes test writes.
+ *
+ * Faults of the network or the clock need no probation, because the node measures those all the
+ * time. */
 #include "probation.h"
 
 #include "../modes.h"
@@ -51,18 +52,17 @@ static bool is_slower_than_majority(const struct node *node, uint64_t write_ms)
 }
 
 /* Updates the number of fast log writes that the disk must still complete before it counts as
- * healthy again.
- *
- * Every disk has an occasional slow write.  So a healthy disk becomes suspect only after a write
- * that took at least half the timeout for a stalled disk.  While the disk is suspect, even a
- * moderately slow write restarts the count. */
+ * healthy again. */
 void probation_on_write(struct node *node)
 {
     struct probation *p = node->probation;
     uint64_t now_ms = node_now(node);
     uint64_t write_ms = log_writer_latest_ms(node, now_ms);
+    bool is_recovering = p->fast_writes_needed > 0;
+    /* Even a healthy disk is sometimes slower than the majority.  So apply that stricter test only
+     * while the disk is recovering from a fault. */
     bool is_slow = latency_is_near_stall(node, write_ms) ||
-                   (p->fast_writes_needed > 0 && is_slower_than_majority(node, write_ms));
+                   (is_recovering && is_slower_than_majority(node, write_ms));
     p->fast_writes_needed =
         is_slow ? RECOVERY_CHECKS : (uint32_t)saturating_sub(p->fast_writes_needed, 1);
     p->next_test_ms = now_ms + (is_slow ? PREFERRED_AFTER_MS : node->config.heartbeat_ms);
@@ -79,12 +79,13 @@ void probation_run(struct node *node)
     bool is_preferred = leader != NULL && leader->report_valid_until_ms != 0 &&
                         leader->report.priority < node->config.leader_priority;
     if (is_preferred && p->free_bytes > 0)
-        node->health_cap = HEALTH_FULL;
+        node->best_reportable_health = HEALTH_FULL;
     else if (is_preferred && p->fast_writes_needed > 0)
-        node->health_cap = HEALTH_SLOW;
+        node->best_reportable_health = HEALTH_SLOW;
     else
-        node->health_cap = HEALTH_OK;
-    bool is_test_due = node->health_cap == HEALTH_SLOW && node->now_ms >= p->next_test_ms;
+        node->best_reportable_health = HEALTH_OK;
+    bool is_test_due =
+        node->best_reportable_health == HEALTH_SLOW && node->now_ms >= p->next_test_ms;
     if (is_test_due && node->n_log_writes == 0 && modes_can_begin_background_work(node)) {
         p->next_test_ms = UINT64_MAX;
         promise_save_again(node);

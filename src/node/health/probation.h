@@ -13,8 +13,9 @@
 enum { PREFERRED_AFTER_MS = 10 * 1000 };
 
 void probation_start(struct node *node);
-/* Updates node->health_cap, the best health that this node may report.  If the disk was slow and
- * is now idle, starts a test write to find out whether the disk has recovered. */
+/* Updates node->best_reportable_health, the best health that this node may report.  After a fault,
+ * the value stays at HEALTH_FULL or HEALTH_SLOW until the disk has proved to be fine again.  If a
+ * slow disk is now idle, starts a test write to measure its speed. */
 void probation_run(struct node *node);
 /* Call whenever a write of the log has finished, to judge the speed of the disk. */
 void probation_on_write(struct node *node);

@@ -2,16 +2,17 @@
  * snapshot from another member.
  *
  * After log compaction, only the state records who the members are.  A node that has lost its state
- * must not fall back to the cluster's initial configuration, because it could then help to elect a
- * second leader.  So the node runs without a configuration.  It knows only the addresses at which
- * it can ask for a snapshot (snapshot_fetch.c).
+ * must not fall back to the cluster's initial members: the initial and the current members could
+ * each elect a leader of their own.  Instead the node runs without a configuration, and knows only
+ * the addresses at which to ask for a snapshot (snapshot_fetch.c).
  *
  * The facts that a repair needs must survive the loss of the state, so they are kept in the log's
  * `meta` table:
  *
  *    peer.0, peer.1, ...   the id and raft address of another member; an empty row ends the list
- *    auth                  "enabled" if /status must demand credentials, even without a state
- *    repairs               the number of repairs, such as "2" or "2 and one in progress"
+ *    auth                  "enabled" if authentication is on, so that /status stays protected
+ *    repairs               the number of repairs as text; during a repair, the suffix IN_PROGRESS
+ *                          is appended
  *
  * A node that has discarded its state for lack of space fetches a new state in the same way, but
  * does not count that as a repair.

@@ -16,8 +16,8 @@
 #include <holdfast/log_store.h>
 #include <holdfast/node.h>
 
-/* Loads the progress of an earlier repair, and the peers that this node can ask for a snapshot if
- * it has lost its state.  Call after configs_boot.  Returns ERR_CORRUPT, with an explanation in
+/* Reads two things from the log store: whether a repair is in progress, and which peers this node
+ * can ask for a snapshot.  Call after configs_boot.  Returns ERR_CORRUPT, with an explanation in
  * `message`, if the state is damaged and no other member is known. */
 MUST_CHECK enum err repair_boot(struct node *node, char *message);
 /* Begins a repair if the state is damaged. Call after apply_start. */

@@ -64,13 +64,11 @@ static bool has_blocked_link(const struct node *node)
                                  blocked_from_majority(node, node->leader));
 }
 
-/* Returns true if `node->fresh_ms` is too long ago.  That is the last time at which this node's
- * state is known to have been up to date.
+/* Returns true if this node's state was last known to be up to date (`node->fresh_ms`) too long
+ * ago.
  *
- * `fresh_ms` advances only while the leader reaches a majority, and this node receives the leader's
- * messages and applies the committed entries.  A linearizable read needs the same things.  So this
- * check also catches faults that no other check looks for, such as a link that works in only one
- * direction. */
+ * This check catches any fault that keeps committed entries from being applied here, such as a link
+ * that works in only one direction. */
 static bool is_lagging(const struct node *node)
 {
     if (node_is_witness(node) || has_no_leader(node) || node_is_behind(node))
@@ -83,7 +81,7 @@ static bool is_lagging(const struct node *node)
 static const struct serving_rule {
     bool (*applies)(const struct node *node);
     struct obstacle obstacle;
-    /* The points at which requests are refused while this rule applies, as a mask of enum gate.  A
+    /* The kinds of request that are refused while this rule applies, as a mask of GATE_* bits.  A
      * refused request fails with the error `obstacle.refusal`. */
     unsigned closes;
 } RULES[] = {

@@ -15,8 +15,8 @@
  * Some reasons, such as an unknown leader, close no gate.  Requests then wait until the node can
  * serve again, except for stale reads, which are answered at once. */
 enum gate {
-    /* Checked for each new request of a local client, except for status requests and member
-     * changes. */
+    /* Checked for each new request that a client sends directly to this node, except for status
+     * requests and member changes. */
     GATE_CLIENT = 1 << 0,
     /* Checked when a client of this node submits a request to change the members or the leader. */
     GATE_MEMBER_CHANGE = 1 << 1,

@@ -184,7 +184,7 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         refuse(node, op, err, plan.why);
         return;
     }
-    if (plan_yields_first(node, &plan)) {
+    if (plan_transfer_if_leaving(node, &plan)) {
         await_transfer(node, op, now_ms);
         return;
     }
@@ -211,9 +211,10 @@ static void check_transfer(struct node *node, struct op *op, uint64_t now_ms)
 {
     const struct member_change *change = op->change.request;
     if (node->leader != 0 && node->leader != op->change.old_leader) {
-        if (change->type != MEMBER_TRANSFER_LEADER) {
-            /* The requested change removes the old leader, which has therefore handed over the
-             * leadership.  Send the request to the new leader. */
+        bool removes_old_leader = change->type != MEMBER_TRANSFER_LEADER;
+        if (removes_old_leader) {
+            /* The handover was only the first step, and the removal is still to be done.  Start the
+             * request over, so that it goes to the new leader. */
             op->change.stage = CHANGE_WAITING;
         } else if (change->id == 0 || change->id == node->leader) {
             succeed(node, op);
@@ -298,10 +299,9 @@ void change_new_leader(struct node *node)
             op->change.request->type == MEMBER_TRANSFER_LEADER && op->change.request->id == 0;
         if (!lost || node->leader == 0)
             continue;
-        /* Most requests start over with the new leader.  But a request to move the leadership to
-         * any other member is already fulfilled, and repeating it would change the leader again.
-         * Put such a request in the stage CHANGE_TRANSFERRING, where check_transfer reports
-         * success. */
+        /* Most requests start over with the new leader.  But a leadership transfer that names no
+         * target has already got what it wanted, and repeating it would change the leader again.
+         * In the stage CHANGE_TRANSFERRING, check_transfer will report its success. */
         op->change.stage = wants_any_new_leader ? CHANGE_TRANSFERRING : CHANGE_WAITING;
         op->change.old_leader = op->change.forwarded.leader;
     }

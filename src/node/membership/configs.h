@@ -80,10 +80,11 @@ raft_incarnation configs_incarnation(const struct node *node, raft_id id);
 void configs_truncate(struct node *node, raft_index first);
 /* Records `configuration` as the newest.  Call when its entry is appended to the log at `index`. */
 void configs_push(struct node *node, raft_index index, const struct configuration *configuration);
-/* Builds a full configuration in `out` from the Raft core's list of `members`.  The core does not
- * know the members' addresses, nor the learners' fields `stays` and `replaces`.  This function
- * takes those from `wanted`.  If `wanted` is NULL or lacks a member, it takes them from the current
- * configuration. */
+/* Builds a full configuration in `out`, by adding to the Raft core's `members` the details that the
+ * core does not store, such as each member's address.
+ *
+ * `wanted` is the configuration that this node is proposing, or NULL.  A member's details come from
+ * `wanted` if the member is listed there, and otherwise from the current configuration. */
 void configs_build(struct node *node, const struct raft_members *members,
                    const struct configuration *wanted, struct configuration *out);
 /* Call when the entry `index` is applied.  Keeps the configuration that is in force at `index` and

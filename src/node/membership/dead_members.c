@@ -4,16 +4,18 @@
 bool dead_is_dead(const struct dead_facts *facts, const struct member_facts *member)
 {
     return facts->dead_after_ms != 0 && member->down_ms >= facts->dead_after_ms &&
-           !member->is_reserved;
+           !member->has_never_joined;
 }
 
-/* Returns true if a running learner was asked to replace the member `id`.  The promotion of that
- * learner will remove the member. */
+/* Returns true if a learner was asked to replace the member `id`, and that learner is up.  The
+ * promotion of the learner will remove the member. */
 static bool is_being_replaced(const struct dead_facts *facts, raft_id id)
 {
-    for (const struct member_facts *at = facts->at; at < facts->at + facts->n; at++)
-        if (at->replaces == id && !at->is_reserved && at->down_ms == 0)
+    for (const struct member_facts *at = facts->at; at < facts->at + facts->n; at++) {
+        bool is_up = !at->has_never_joined && at->down_ms == 0;
+        if (at->replaces == id && is_up)
             return true;
+    }
     return false;
 }
 

@@ -13,8 +13,9 @@
 #include <holdfast/limits.h>
 #include <holdfast/raft.h>
 
-/* No automatic removal leaves fewer voters than this.  A majority of two voters is two, as is a
- * majority of three.  So removing the third voter gains nothing, and that voter may yet return. */
+/* The automatic removal of dead voters leaves at least this many voters.  Going from three voters
+ * to two would gain nothing: the majority is two in both cases, and the dead voter may yet
+ * return. */
 enum { DEAD_KEEP_VOTERS_MIN = 3 };
 
 struct dead_facts {
@@ -25,19 +26,20 @@ struct dead_facts {
         raft_id id;
         bool is_voter, is_witness;
         /* True for a learner that an operator has added in advance, and whose node has not joined
-         * yet.  Such a learner has a timeout of its own (learner_promotion.c). */
-        bool is_reserved;
+         * yet.  Such a learner never counts as dead, however long it is down. */
+        bool has_never_joined;
         bool is_ready;    /* True for a learner that the leader would promote now. */
         raft_id replaces; /* The member that this learner was asked to replace, or 0. */
-        uint64_t down_ms; /* See health_down_ms. */
+        /* How long this member has been unreachable for all other members, or 0 if it is up. */
+        uint64_t down_ms;
     } at[MEMBERS_MAX];
 };
 
 struct dead_decision {
     enum dead_action {
-        DEAD_NONE,    /* No member is dead, or its requested replacement is under way. */
+        DEAD_NONE,    /* No member is dead, or all dead members are already being replaced. */
         DEAD_KEEP,    /* The voter `id` is dead, but stays until a new member can replace it. */
-        DEAD_REMOVE,  /* Remove the member `id`. */
+        DEAD_REMOVE,  /* Remove the dead member `id` without replacing it. */
         DEAD_REPLACE, /* Promote the learner `successor`, and remove the voter `id`. */
     } action;
     raft_id id, successor;

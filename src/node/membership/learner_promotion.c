@@ -1,9 +1,10 @@
 /* learner_promotion.c - makes the membership changes that need no request from an operator.
  *
- * At each heartbeat interval, the leader looks at its learners. It promotes a learner that keeps up
- * with the log. If that learner replaces a member, the same change removes that member. The leader
- * also removes a learner that has never connected.  With --remove-dead-after, the leader first
- * replaces or removes dead members, as dead_members.c decides. */
+ * At each heartbeat interval, the leader makes the first of these changes that applies:
+ *   1. With --remove-dead-after, it removes or replaces a dead member (dead_members.c).
+ *   2. It removes a learner that has never connected.
+ *   3. It promotes the learners that keep up with the log.  If learner D was added to replace
+ *      member A, one change both promotes D and removes A. */
 #include "learner_promotion.h"
 
 #include "../health/member_health.h"
@@ -58,12 +59,13 @@ static bool has_quorum(struct node *node, struct plan *plan, uint64_t now_ms)
  * if the change is now in the log. */
 static bool propose(struct node *node, struct plan *plan)
 {
-    return has_quorum(node, plan, node->now_ms) && !plan_yields_first(node, plan) &&
+    return has_quorum(node, plan, node->now_ms) && !plan_transfer_if_leaving(node, plan) &&
            plan_propose(node, plan) == RAFT_OK;
 }
 
-/* Replaces or removes one dead member, if that is due and safe.  Returns true if the change is now
- * in the log.  Overwrites `plan`. */
+/* Removes one member that has been down for --remove-dead-after, if dead_decide finds that safe.
+ * The same change may promote a learner in its place.  Returns true if the change is now in the
+ * log.  Overwrites `plan`. */
 static bool remove_dead_member(struct node *node, struct plan *plan)
 {
     struct dead_facts facts;
@@ -153,12 +155,14 @@ void promotion_run(struct node *node)
 }
 
 /* Returns the time at which the leader should next check whether a learner can be promoted to a
- * voter, or UINT64_MAX if no check is needed, for example because the cluster has no learners.  The
- * check for dead voters needs no deadline, because the leader wakes up for each heartbeat. */
+ * voter, or UINT64_MAX if no check is needed. */
 uint64_t promotion_deadline(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
     if (node->role != RAFT_LEADER || !modes_can_begin_background_work(node))
         return UINT64_MAX;
-    return configs_voters(current) < current->members.n ? node->promotion->next_ms : UINT64_MAX;
+    bool has_learners = configs_voters(current) < current->members.n;
+    /* Without learners, only --remove-dead-after has work to do.  That work needs no timer, because
+     * the leader wakes up for each heartbeat anyway. */
+    return has_learners ? node->promotion->next_ms : UINT64_MAX;
 }

@@ -90,18 +90,15 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
     peers_send(node, reply->to, LANE_BULK, true, &frame);
 }
 
-/* Returns the highest index that this node can have acknowledged in `term`, judging by what it
- * stores now.  If the leader shows it a receipt (a signed acknowledgement) for a higher index, this
- * node has lost data.
- *
- * Normally that bound is the last index of the log.  A witness has no log, and stores only a last
- * index and term.  Heartbeats raise that stored index, which would hide a loss.  So a witness uses
- * `highest`, which starts at the stored position and rises only when the witness acknowledges
- * entries.  If `highest` is from another term, the bound is 0. */
+/* Returns the highest index that this node can have acknowledged in `term`, unless it has lost
+ * data.  A receipt (a signed acknowledgement) for a higher index proves such a loss. */
 static raft_index receipt_bound(const struct node *node, raft_term term)
 {
     if (!node_is_witness(node))
         return raft_last_index(node->raft);
+    /* A witness has no log, and its last index rises with the leader's heartbeats.  That index
+     * would look correct even after the witness has lost data.  So use `highest`, which starts at
+     * the position on disk, and rises only when this node acknowledges entries. */
     return node->receipts->highest.term == term ? node->receipts->highest.index : 0;
 }
 
@@ -117,26 +114,30 @@ static void stop(struct node *node, const char *what)
     node->host.refused(node->host.arg, why);
 }
 
-/* Loads the data directory's secret key, or creates it.  Also stops the node if an earlier run has
- * recorded that it lost writes.
- *
- * A follower uses the key to sign a receipt whenever it acknowledges entries.  Suppose that its
- * directory is later replaced by an old copy.  The leader sends the receipt back, and the follower
- * sees that it has acknowledged entries that it no longer has.  But the follower can verify the
- * receipt only if the old copy already contains the key.  So a new key is saved at startup, before
- * any receipt is sent. */
-void lost_load(struct node *node)
+/* Loads the secret key with which this node signs its acknowledgements.  Creates the key if the
+ * data directory has none yet. */
+static void load_or_create_key(struct node *node)
 {
     char text[META_TEXT_MAX];
-    if (node->log->ops->meta_get(node->log, ROW, text) == OK)
-        stop(node, text);
     if (node->log->ops->meta_get(node->log, DIRECTORY_KEY_ROW, text) == OK &&
         hex_decode(slice_text(text), node->receipts->key, DIRECTORY_KEY_SIZE)) {
         node->receipts->is_key_saved = true;
         return;
     }
+    /* Save the new key at once, so that every copy of the data directory contains it.  A node that
+     * is restarted from an old copy needs the key to recognize its own later acknowledgements,
+     * which the leader sends back to it.  They show the node that it has lost entries. */
     hex_encode(slice_of(node->config.secret, DIRECTORY_KEY_SIZE), text);
     log_writer_save_row(node, DIRECTORY_KEY_ROW, text);
+}
+
+void lost_load(struct node *node)
+{
+    char text[META_TEXT_MAX];
+    bool has_recorded_loss = node->log->ops->meta_get(node->log, ROW, text) == OK;
+    if (has_recorded_loss)
+        stop(node, text);
+    load_or_create_key(node);
 }
 
 /* Handles a leader whose log contradicts an entry that is committed on this node.  A leader's log
@@ -163,15 +164,16 @@ void lost_on_contradiction(struct node *node, const struct raft_update *update)
         digest_contradicted(node, index);
 }
 
-/* Lets the follower `to` check that its log still has the entries that it has acknowledged, by
- * sending it its own latest receipt (a signed acknowledgement).  Does nothing unless this node is
- * the leader, the receipt is from the current term, and the receipt's index is greater than
- * `below`. */
-static void return_receipt(struct node *node, raft_id to, raft_index below)
+/* On the leader, sends the latest receipt (signed acknowledgement) of the follower `to` back to
+ * that follower, which then checks that it still has the acknowledged entries.
+ *
+ * `known_index` is an index that the follower says its log reaches, or 0 if it has not said.  Only
+ * a receipt beyond that index is worth sending. */
+static void return_receipt(struct node *node, raft_id to, raft_index known_index)
 {
     const struct peer *peer = peers_find(node, to);
     if (node->role != RAFT_LEADER || peer == NULL || peer->receipt.term != node->term ||
-        peer->receipt.index <= below)
+        peer->receipt.index <= known_index)
         return;
     struct frame frame = { .type = FRAME_ACKNOWLEDGED, .proof = peer->receipt.proof };
     frame.acknowledged.term = peer->receipt.term;

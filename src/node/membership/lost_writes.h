@@ -18,15 +18,16 @@ void lost_start(struct node *node);
 /* Copies the data directory's secret key to `key`. Returns false if the key is not on disk yet, and
  * so must not be used. */
 bool receipt_directory_key(const struct node *node, unsigned char key[DIRECTORY_KEY_SIZE]);
-/* Call this with each append reply that this node sends.  If the reply acknowledges entries, the
- * function sends the leader a signed receipt for those entries. */
+/* Call with each append reply that this node sends.  If the reply acknowledges entries, also sends
+ * the leader a receipt: a signed copy of the acknowledgement.  If this node ever loses those
+ * entries, the leader can prove the loss by sending the receipt back. */
 void receipt_send(struct node *node, const struct raft_msg *reply);
 /* Call at startup.  Stops the node if an earlier run found that the node has lost acknowledged log
  * entries.  Also loads or creates the data directory's secret key, which signs the receipts. */
 void lost_load(struct node *node);
-/* Call after each finished log write.  If `job` has recorded that this node lost acknowledged
- * entries, stops the node.  If `job` has saved the data directory's secret key, the node begins to
- * sign its acknowledgements with that key. */
+/* Call after each finished log write.  If `job` has recorded on disk that this node lost
+ * acknowledged entries, stops the node.  If `job` has saved the data directory's secret key,
+ * enables the use of that key. */
 void lost_saved(struct node *node, const struct log_job *job);
 /* Handles a receipt that the node `from` has sent.  A receipt is a follower's signed
  * acknowledgement of log entries.

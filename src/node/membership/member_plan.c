@@ -52,11 +52,12 @@ static bool counts_for_majority(const struct node *node, raft_id id, enum health
     return health_of(node, id) <= worst && progress_of(node, id).match >= test_index;
 }
 
-/* Returns OK if a majority of the voters in `c` are fit: their health is `worst` or better, and
- * they have stored the log entry at `test_index`, which shows that their disks work.  Otherwise
- * returns ERR_QUORUM_AT_RISK, and `plan->why` names the least healthy of the unfit voters. */
+/* Returns OK if a majority of the voters in `c` are fit.  A voter is fit if its health is no worse
+ * than `health_limit`, and it has stored the log entry at `test_index`, which shows that its disk
+ * works.  Otherwise returns ERR_QUORUM_AT_RISK, and `plan->why` names the least healthy of the
+ * unfit voters. */
 static enum err check_majority(const struct node *node, struct plan *plan,
-                               const struct configuration *c, enum health worst,
+                               const struct configuration *c, enum health health_limit,
                                raft_index test_index)
 {
     uint32_t voters = configs_voters(c), counted = 0, named = 0;
@@ -65,7 +66,7 @@ static enum err check_majority(const struct node *node, struct plan *plan,
         enum health health = health_of(node, c->members.at[i].id);
         if (!c->members.at[i].voter)
             continue;
-        if (counts_for_majority(node, c->members.at[i].id, worst, test_index)) {
+        if (counts_for_majority(node, c->members.at[i].id, health_limit, test_index)) {
             counted++;
         } else if (health >= named_health) {
             named = i;
@@ -82,70 +83,79 @@ static enum err check_majority(const struct node *node, struct plan *plan,
         health_name(named_health > HEALTH_DEFRAGMENTING ? named_health : HEALTH_BEHIND));
 }
 
-/* A member may answer heartbeats although its disk does not work.  So before a membership change,
- * the leader tests the disks with a no-op entry.  Every member, even a witness, must write to its
- * disk before it acknowledges the no-op.
+/* Like check_majority for the voters of `plan->to`, but requires no stored log entry. */
+static enum err check_health_of_majority(const struct node *node, struct plan *plan,
+                                         enum health worst)
+{
+    return check_majority(node, plan, &plan->to, worst, 0);
+}
+
+/* Tests the members' disks before a membership change, by appending a no-op entry.  A member with a
+ * broken disk may still answer heartbeats, but cannot acknowledge the no-op.  That is true even of
+ * a witness.
  *
- * `test_index` is the first log index after the change was requested.  The function appends nothing
- * in these cases:
- *   - The log has a no-op or configuration at or after `test_index`.  That entry serves as the
- * test.
- *   - The previous no-op or configuration is not committed yet.
- *   - More than one log write is pending. */
+ * Only an entry at or after `test_index` counts as a test.  Earlier entries were appended before
+ * the change was requested. */
 void plan_append_noop(struct node *node, raft_index test_index)
 {
     static const enum raft_kind noop = RAFT_NOOP;
     raft_index last = raft_last_noop_or_config(node->raft);
-    if (last < test_index && node->commit >= last && node->n_log_writes <= 1)
+    bool lacks_test_entry = last < test_index;
+    bool has_backlog = node->commit < last || node->n_log_writes > 1;
+    if (lacks_test_entry && !has_backlog)
         core_step(node, &(struct raft_event){ .type = RAFT_PROPOSE, .propose = { &noop, 1 } },
                   NULL);
 }
 
-/* A voter normally counts toward a majority only if it is healthy or has a minor problem
- * (HEALTH_DEFRAGMENTING or better).  But if all disks are full, no voter would count, and the
- * operator could not replace the members one by one.  So in such a cluster, a voter only has to be
- * as healthy as a majority of the current voters is. */
+/* Returns OK if a majority of the voters can store writes, both now and after the change `plan`. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index test_index)
 {
     const struct configuration *current = configs_current(node);
-    enum health worst = health_of_majority(node, &current->members);
-    if (worst < HEALTH_DEFRAGMENTING)
-        worst = HEALTH_DEFRAGMENTING;
-    /* First check only the health of the new voters (a `test_index` of 0 skips the disk test).  The
-     * disk test appends a no-op entry, and a promotion that cannot succeed should not do that on
-     * every attempt. */
-    enum err err = check_majority(node, plan, &plan->to, worst, 0);
+    /* Normally a voter counts towards the majority only if it is ok, slow or defragmenting. */
+    enum health health_limit = HEALTH_DEFRAGMENTING;
+    /* If most voters are in worse health than that, lower the bar to their level.  Otherwise an
+     * operator could not replace the members of a cluster whose disks are all full. */
+    enum health majority_health = health_of_majority(node, &current->members);
+    if (majority_health > health_limit)
+        health_limit = majority_health;
+    /* Check the health first, so that a change that fails this check appends nothing to the log. */
+    enum err err = check_health_of_majority(node, plan, health_limit);
     if (err != OK)
         return err;
+    /* Then test the voters' disks: append a no-op entry, and require that a majority has stored
+     * it. */
     plan_append_noop(node, test_index);
-    err = check_majority(node, plan, current, worst, test_index);
-    return err == OK ? check_majority(node, plan, &plan->to, worst, test_index) : err;
+    err = check_majority(node, plan, current, health_limit, test_index);
+    return err == OK ? check_majority(node, plan, &plan->to, health_limit, test_index) : err;
 }
 
 /* Returns true if the learner `id` is healthy enough to become a voter, and has disk space for all
  * data.  Commits may depend on a voter, so a voter without space could block all writes of the
- * cluster.
- *
- * `charged` is a running total of the disk space that the writes so far may have used.  The learner
- * reports, as `charge_limit`, how high that total may rise before its disk is full.  No margin for
- * deletes is added here, because `charge_limit` already allows for them. */
+ * cluster. */
 bool plan_is_promotable(const struct node *node, raft_id id)
 {
     if (health_of(node, id) > HEALTH_FULL)
         return false;
-    uint64_t needed_bytes = statemachine_account(node->sm).durable.charged;
-    return peers_find(node, id)->report.space.charge_limit >= needed_bytes;
+    /* `charged` is a running total: every write since the cluster's creation has added its
+     * worst-case size.  The learner has enough disk space until that total reaches
+     * `charge_limit`. */
+    uint64_t charged = statemachine_account(node->sm).durable.charged;
+    return peers_find(node, id)->report.space.charge_limit >= charged;
 }
 
-/* A learner is not promoted until its name is in the state (statemachine_member).  Otherwise, if
- * the new voter failed right away, the operator would have no name by which to replace it. */
+/* Returns true if member `i` of the current configuration is a learner that the leader should now
+ * promote to voter. */
 bool plan_is_due_for_promotion(const struct node *node, uint32_t i)
 {
     const struct configuration *current = configs_current(node);
     const struct raft_member *member = &current->members.at[i];
-    return !member->voter && !current->stays[i] && peers_find(node, member->id) != NULL &&
-           plan_is_promotable(node, member->id) &&
-           statemachine_member(node->sm, member->id) != NULL;
+    if (member->voter || current->stays[i])
+        return false;
+    if (peers_find(node, member->id) == NULL || !plan_is_promotable(node, member->id))
+        return false;
+    /* Wait until the state machine has recorded the learner's name.  If the new voter fails right
+     * away, the operator needs that name to replace it. */
+    return statemachine_member(node->sm, member->id) != NULL;
 }
 
 void plan_collect_dead_facts(const struct node *node, struct dead_facts *out)
@@ -160,7 +170,7 @@ void plan_collect_dead_facts(const struct node *node, struct dead_facts *out)
             .id = member->id,
             .is_voter = member->voter,
             .is_witness = member->witness,
-            .is_reserved =
+            .has_never_joined =
                 member->incarnation == 0 && progress_of(node, member->id).last_contact == 0,
             .is_ready = plan_is_due_for_promotion(node, i),
             .replaces = current->replaces[i],
@@ -350,8 +360,8 @@ static enum err add(struct node *node, struct plan *plan, const struct member_ch
         claim_learner(plan, existing, change, replaces);
         return OK;
     }
-    /* The new member needs a free place even if it displaces a learner with the same address,
-     * because the joint configuration holds both. */
+    /* The new member needs a free slot even if it replaces a member, because the joint
+     * configuration lists both. */
     if (c->members.n == MEMBERS_MAX)
         return refuse(plan, ERR_TOO_LARGE, "a cluster has at most %d members: remove one first",
                       MEMBERS_MAX);
@@ -444,8 +454,8 @@ static raft_id find_conflicting_dead_voter(const struct node *node,
     return 0;
 }
 
-/* Adds a new member.  If a dead voter is in the way, the new member replaces that voter, as if the
- * request had said so. */
+/* Adds a new member.  If a dead voter is in the way, for example because it has the new member's
+ * address, the new member replaces that voter. */
 static enum err add_or_replace_dead(struct node *node, struct plan *plan,
                                     const struct member_change *change)
 {
@@ -574,7 +584,7 @@ enum raft_status plan_propose(struct node *node, const struct plan *plan)
     return core_step(node, &event, &(struct source){ .configuration = &plan->to });
 }
 
-bool plan_yields_first(struct node *node, const struct plan *plan)
+bool plan_transfer_if_leaving(struct node *node, const struct plan *plan)
 {
     return configuration_slot(&plan->to, node->config.identity.id) < 0 &&
            leadership_yield(node, (struct yield){ YIELD_REMOVED, .voter_in = &plan->to }) != 0;

@@ -23,19 +23,22 @@ struct plan {
 /* Initialises the plan with the current configuration. If that is a joint configuration, the plan
  * gets only its new half, without the members that are leaving. */
 void plan_init(const struct node *node, struct plan *plan);
-/* Removes the member `id` from the configuration `c`, if it is there. A learner that was to replace
- * that member then replaces no one. */
+/* Removes the member `id` from the configuration `c`, if it is there.  Also clears every element of
+ * `c->replaces` that names `id`. */
 void plan_remove(struct configuration *c, raft_id id);
-/* Makes the learner `id` a voter in the plan, and removes the member that it replaces. Returns an
- * error, and leaves plan->to unchanged, if the plan has no such member, or would have too many
- * voters or witnesses. */
+/* Makes the learner `id` a voter in the plan.  If the learner was added to replace another member,
+ * also removes that member.
+ *
+ * Returns an error, and leaves plan->to unchanged, if `id` is not in the plan, or if there would be
+ * too many voters or witnesses. */
 MUST_CHECK enum err plan_promote(struct plan *plan, raft_id id);
 /* Whether the learner `id` keeps up with the log, and has disk space for the data. */
 bool plan_is_promotable(const struct node *node, raft_id id);
 /* Whether the member at position `i` of the current configuration is a learner that the leader
  * should promote now, without a request. */
 bool plan_is_due_for_promotion(const struct node *node, uint32_t i);
-/* Describes the members of the current configuration, in the same order, for dead_decide. */
+/* Fills `out` with what is needed to decide whether to remove a dead member, such as each member's
+ * role and downtime.  The members are in the order of the current configuration. */
 void plan_collect_dead_facts(const struct node *node, struct dead_facts *out);
 /* Initialises the plan with the configuration that `change` asks for. If the request is invalid,
  * returns an error and sets plan->why. */
@@ -52,19 +55,17 @@ enum err plan_finalize(struct node *node, struct plan *plan, uint64_t asked_ms,
  * ERR_QUORUM_AT_RISK until a healthy majority of the current voters and a healthy majority of the
  * new voters have stored that entry. */
 enum err plan_check_quorum(struct node *node, struct plan *plan, raft_index test_index);
-/* Appends a no-op entry to find out which members are alive: plan_check_quorum later checks which
- * of them have stored it.  `test_index` is the index of the first entry that is appended after the
- * membership request has arrived.
+/* Appends a no-op entry to test the members' disks before a membership change.  `test_index` is the
+ * index of the first entry appended after the change was requested.
  *
- * Does nothing if a no-op or configuration entry at or after `test_index` already serves that
- * purpose. The append is also put off while an earlier such entry is uncommitted, or while more
- * than one log write is pending.  The caller must then call again. */
+ * The function may have to postpone the append, so call it repeatedly while the change waits.  It
+ * appends at most one entry for each `test_index`. */
 void plan_append_noop(struct node *node, raft_index test_index);
 bool plan_has_learner_at(const struct node *node, const char *raft_addr);
-/* If the plan removes this node, which is the leader, starts a leadership transfer first.  That
- * spares the cluster an election timeout, and the next leader proposes the change.  Returns true if
- * the transfer is in progress. */
-bool plan_yields_first(struct node *node, const struct plan *plan);
+/* Call on the leader.  If the plan removes the leader itself, tries to transfer the leadership, so
+ * that the cluster need not wait for an election timeout.  Returns true if a transfer is in
+ * progress.  The caller must then leave the change to the next leader. */
+bool plan_transfer_if_leaving(struct node *node, const struct plan *plan);
 /* Whether the previous membership change is complete, so that a new one may begin. */
 bool plan_can_propose(const struct node *node);
 enum raft_status plan_propose(struct node *node, const struct plan *plan);

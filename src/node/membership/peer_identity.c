@@ -27,11 +27,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* When this node refuses a peer, it sends a message whose first word gives the reason.  These are
- * the words.  Both nodes log the message, so write it such that a reader of either log can tell
- * which node is meant. */
+/* Prefixes for a refusal, the text that tells a peer why its message was rejected. */
 static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
-                  RECOVERED[] = "recovered", KNOWN[] = REFUSAL_KNOWN;
+                  RECOVERED[] = "recovered", STILL_LISTED[] = REFUSAL_STILL_LISTED;
 
 /* Writes to `why` the reason for refusing a peer that belongs to this node's former cluster.  This
  * node left that cluster through `holdfast recover`. */
@@ -72,9 +70,8 @@ static bool has_other_incarnation(const struct node *node, const struct envelope
 /* Returns true if the log's newest configuration lists `raft_addr` as the address of a voter other
  * than this node.
  *
- * Callers use this function to recognize a peer as one of the voters by its address.  A peer that
- * reports this node's own address is not a voter, but merely misconfigured.  For example, two
- * machines may both call themselves "localhost". */
+ * Callers use this to detect that a sender has taken over a voter's address.  No sender can have
+ * taken over this node's address, because this node still runs there. */
 static bool is_logged_address_of_other_voter(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
@@ -107,11 +104,9 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
 static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
-    /* The sender belongs to another cluster, but treats this node as a member.  The sender may be
-     * right: a member that loses its disk and restarts with its old flags can found a one-node
-     * cluster by accident.  So if this node has founded its cluster alone, send the sender a
-     * message.  The sender will refuse that message, and its reason will say whether its cluster
-     * still lists this node (see refusals_evaluate). */
+    /* This node may have lost its disk and founded a one-node cluster by accident, while it really
+     * belongs to the sender's cluster.  Greet the sender to find out: if so, the sender answers
+     * with REFUSAL_STILL_LISTED. */
     if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
     else if (refusals_is_lone_founder(node))
@@ -126,7 +121,7 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster %016" PRIx64 " still lists this node as a member; that is "
                  "expected only after holdfast recover or restore",
-                 KNOWN, own->cluster);
+                 STILL_LISTED, own->cluster);
         return;
     }
     if (own->recovered_from != 0 && envelope->cluster == own->recovered_from) {
@@ -160,22 +155,16 @@ static void refuse_cluster(struct node *node, const struct envelope *envelope, c
 }
 
 /* If the message's sender was removed from the cluster, writes the reason for refusing it to `why`
- * and returns true.
- *
- * This applies even if the message is addressed to another member.  The members that the sender
- * knew may all have been replaced by now.  The sender can then learn of its removal only from the
- * new nodes at their addresses. */
+ * and returns true. */
 static bool refuse_removed(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct peer *peer = peers_find(node, envelope->from);
     if ((peer != NULL && peer->member) || !statemachine_was_removed(node->sm, envelope->from))
         return false;
-    /* The sender has the id of a removed member, but may be a current voter that has lost its disk.
-     * Suppose that a founding member was removed, and a new voter took over its address.  If that
-     * voter restarts with an empty data directory, it derives its id from the address, and so gets
-     * the removed member's id.  So if a current voter is listed at the sender's address, report a
-     * changed data directory, not a removal. */
-    if (is_logged_address_of_other_voter(node, envelope->raft_addr))
+    /* A voter that has lost its disk has forgotten its id, and derives one from its address.  That
+     * can be the id of a removed member that had the same address earlier. */
+    bool may_be_wiped_voter = is_logged_address_of_other_voter(node, envelope->raft_addr);
+    if (may_be_wiped_voter)
         snprintf(why, REFUSAL_MAX,
                  "%s: the cluster knows the node at %s with another data directory", REPLACED,
                  envelope->raft_addr);
@@ -231,6 +220,8 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         split_refuse(node, envelope, why);
         return VERDICT_REFUSED;
     }
+    /* Check for removal before checking the addressee.  A node that was removed long ago may know
+     * only outdated member ids, and must still learn of its removal. */
     if (refuse_removed(node, envelope, why))
         return VERDICT_REFUSED;
     if (envelope->to != own->id) {
@@ -242,11 +233,9 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
         snprintf(why, REFUSAL_MAX, "the sender has the id of this node");
         return VERDICT_REFUSED;
     }
-    /* Do not refuse a sender just because it is missing from our configuration.  The sender may be
-     * the leader of a later configuration: "servers process incoming RPC requests without
-     * consulting their current configurations" (thesis 4.1).  This also lets in a removed member
-     * that refuse_removed did not recognise.  Raft must tolerate its messages (case B10 in
-     * docs/internals/TESTING.md). */
+    /* Accept a sender even if it is missing from our configuration.  The sender may be the leader
+     * of a later configuration (Raft thesis, section 4.1).  It may also be a removed member, but
+     * Raft tolerates messages from removed members. */
     struct peer *peer = peers_find(node, envelope->from);
     if (peer == NULL)
         peer = add_unknown_peer(node, envelope);

@@ -55,19 +55,18 @@ static bool refuses(const struct node *node, const struct peer *peer)
            node_now(node) < peer->refused_ms + REFUSAL_VALID_MS;
 }
 
-/* Returns true if `peer` counts as a voter when we check whether a majority of the voters has
- * rejected this node as removed or replaced.
- *
- * In a joint configuration, only the new voters count.  A removed node may never receive the
- * configuration that ends the change, so it acts as if the change had already finished.
- *
- * A node that has lost its state has no configuration, and counts every member that it
- * remembers. */
+/* Returns true if `peer` has a say in whether this node counts as removed or replaced. */
 static bool counts_as_voter(const struct node *node, const struct peer *peer)
 {
+    /* A node that has lost its state does not know which members are voters, so all count. */
+    if (node->modes.stateless)
+        return peer->member;
+    /* In a joint configuration, count only the new voters.  This node may have missed the end of
+     * the change, after which the new voters alone make up the cluster. */
     const struct configuration *current = configs_current(node);
     int slot = configuration_slot(current, peer->id);
-    return node->modes.stateless ? peer->member : slot >= 0 && current->members.at[slot].voter;
+    bool is_new_voter = slot >= 0 && current->members.at[slot].voter;
+    return is_new_voter;
 }
 
 /* Returns true if a majority of the voters has recently rejected this node as removed or replaced.
@@ -113,15 +112,14 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char
     bool is_founder = refusals_is_lone_founder(node);
     bool is_empty = has_no_data(node);
     bool says_removed = begins_with(*why, removed_prefix);
-    /* REFUSAL_KNOWN means that the peer is in a different cluster than this node, and that the
-     * peer's cluster still lists this node as a member.
-     *
-     * That is normal after `holdfast recover` or `restore` on this node, so we usually ignore it.
-     * But a node that has no data, or has founded a cluster alone, may have lost its disk and
-     * started a second cluster by mistake.  Such a node must not keep serving, so it treats
-     * REFUSAL_KNOWN like REFUSAL_REPLACED. */
-    bool says_replaced = begins_with(*why, REFUSAL_REPLACED) ||
-                         ((is_founder || is_empty) && begins_with(*why, REFUSAL_KNOWN));
+    bool says_other_directory = begins_with(*why, REFUSAL_REPLACED);
+    bool says_still_listed = begins_with(*why, REFUSAL_STILL_LISTED);
+    /* After the loss of its disk, this node would either have no data, or would have founded a
+     * one-node cluster by mistake. */
+    bool may_have_lost_disk = is_founder || is_empty;
+    /* After `holdfast recover` or `restore`, it is normal that the old cluster still lists this
+     * node as a member.  So ignore that refusal unless this node may have lost its disk. */
+    bool says_replaced = says_other_directory || (says_still_listed && may_have_lost_disk);
     if (peer == NULL || !(says_removed || says_replaced))
         return REFUSAL_IGNORED;
     peer->refused_ms = node_now(node);
@@ -137,9 +135,6 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char
     return REFUSAL_DISPUTES;
 }
 
-/* While another cluster lists this node as its member (`modes.disputed`), contacts the rejecting
- * peers every second.  Clears the flag once their rejections have stopped.  No timer is needed,
- * because the periodic status reports wake the event loop every second. */
 void refusals_run(struct node *node)
 {
     bool is_refused = false;
@@ -149,8 +144,9 @@ void refusals_run(struct node *node)
         if (!refuses(node, peer))
             continue;
         is_refused = true;
-        if (node->now_ms >= peer->greeted_ms + REPORT_MS) {
-            peer->greeted_ms = node->now_ms;
+        /* Send an empty message, to see whether the peer still refuses this node. */
+        if (node->now_ms >= peer->refusal_rechecked_ms + REPORT_MS) {
+            peer->refusal_rechecked_ms = node->now_ms;
             peers_greet(node, peer->id);
         }
     }

@@ -26,9 +26,9 @@
 /* A node that refuses a peer sends the peer a text whose first word is the reason.  This word
  * means: "You were removed from the cluster."  holdfast/peer.h defines further reasons. */
 #define REFUSAL_REMOVED "removed"
-/* A refusal that begins with this word means: "My cluster lists you as a member, but you belong to
- * a different cluster." */
-#define REFUSAL_KNOWN "known"
+/* A refusal that begins with this word means: "You are running in a different cluster, but my
+ * cluster still lists you as a member." */
+#define REFUSAL_STILL_LISTED "known"
 
 enum refusal_outcome {
     REFUSAL_IGNORED,
@@ -42,19 +42,15 @@ enum refusal_outcome {
  * account (see the table at the top of this file).  If the result is REFUSAL_PROVES_REMOVAL, `*why`
  * is advanced past its first word, "removed". */
 enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char **why);
-/* Ends the *disputed* mode once its cause is gone.  Call regularly.
- *
- * A node becomes disputed, and stops serving clients, when a peer rejects it with "you are a member
- * of my cluster, but you are running in another one".  While the node is disputed, this function
- * contacts the rejecting peers every second.  Once no peer has rejected the node for
- * REFUSAL_VALID_MS, the node serves clients again. */
+/* Call about once a second or more often.  While another cluster claims this node as a member
+ * (`modes.disputed`), keeps asking that cluster's nodes whether they still do.  Clears the flag
+ * after REFUSAL_VALID_MS without such a claim, so that the node serves clients again. */
 void refusals_run(struct node *node);
 
 /* Whether this node has founded an empty cluster alone, and is still that cluster's only member. */
 bool refusals_is_lone_founder(const struct node *node);
-/* Returns true if `cluster` is the id that a new, empty cluster would get if the initial members in
- * this node's settings founded it.  A new cluster's id is computed from the ids of its members.  A
- * cluster restored from a backup has a different id. */
+/* Returns true if `cluster` is the hash of the ids of this node's configured initial members.  A
+ * cluster gets that id if those members start it empty, rather than from a backup. */
 bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster);
 
 #endif

@@ -35,25 +35,22 @@ struct split {
      * from serving clients; see split_guard.h).  When the node measures how long it has had no
      * leader, it ignores the time before this moment. */
     uint64_t counting_from_ms;
-    /* The time at which this node's current period with a leader began, or 0 if there is no such
-     * period.  A change of leader does not end the period.  It ends only when the node has had no
-     * leader for longer than an ordinary election takes. */
+    /* The time since which this node has had a leader, or 0 if it has none.  A change of leader
+     * resets this time only if the node is without a leader for node_election_ms(). */
     uint64_t serving_since_ms;
-    /* A cluster that was restored or recovered from our data as a rehearsal, while our cluster kept
-     * serving (is_drill).  Unlike a real recovery, this cluster never makes this node stop
-     * serving. */
+    /* A copy of our cluster that an operator restored or recovered for practice, while our cluster
+     * kept serving.  The copy has not replaced our cluster, so this node keeps serving when it
+     * finds the copy running.  All zeros if no such copy is known. */
     struct lineage drill;
-    /* `holdfast recover` and `restore` create a new cluster from an old cluster's data.  If a node
-     * of the old cluster then contacts a node of the new one, it is refused.  `other` describes the
-     * other side of the latest such refusal: the new cluster if this node is in the old one, and
-     * vice versa. */
+    /* The related cluster with which this node most recently had contact.  If `other.is_newer` is
+     * set, it is a recovered or restored copy of ours.  Otherwise ours is a copy of that
+     * cluster. */
     struct other_cluster other;
     uint64_t other_ms; /* The time of the last contact with `other`, or 0 if there has been none. */
-    /* A restore or a recovery creates a newer copy of a cluster.  If a node of such a copy has
-     * answered at the address of one of our voters, this is that address, and otherwise "".  It is
-     * reset to "" once our own cluster has shown that it still has a stable leader. */
-    char superseded_at[ADDRESS_MAX + 1];
-    /* Identifies the newer cluster that has answered at `superseded_at`. */
+    /* The address of one of our voters, if a newer (restored or recovered) copy of our cluster has
+     * answered there instead.  Otherwise "".  Cleared once our own cluster has proved to be still
+     * in use. */
+    char newer_addr[ADDRESS_MAX + 1];
     struct lineage newer_lineage;
     uint64_t newer_found_ms; /* When the cluster in `newer_lineage` first answered. */
     /* True if this node has logged that a newer (restored or recovered) copy of its cluster is
@@ -77,11 +74,6 @@ static void note_other(struct node *node, const char *raft_addr, bool is_newer)
     split->other_ms = node_now(node);
 }
 
-/* Returns the other cluster that this node has run into, or NULL (see split_guard.h).  While this
- * node has stopped serving because of that cluster (`fenced`), the cluster is always returned.
- * Otherwise the function returns NULL once the last encounter is out of date: either
- * REFUSAL_VALID_MS have passed, or one of our own peers has since been heard from at the other
- * cluster's address. */
 const struct other_cluster *split_other_cluster(const struct node *node)
 {
     const struct split *split = node->split;
@@ -89,6 +81,7 @@ const struct other_cluster *split_other_cluster(const struct node *node)
         return &split->other;
     if (split->other_ms == 0 || node_now(node) >= split->other_ms + REFUSAL_VALID_MS)
         return NULL;
+    /* If one of our own peers has taken the address back, the other cluster is gone. */
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
         if (peer->last_contact_ms > split->other_ms &&
             strcmp(peer->raft_addr, split->other.raft_addr) == 0)
@@ -121,12 +114,8 @@ void split_refuse(struct node *node, const struct envelope *envelope, char *why)
 /* ---- on a member of the old cluster */
 
 /* Returns true if the peer is a voter, and `peer->raft_addr` is the address that the cluster has on
- * record for that voter.
- *
- * `peer->raft_addr` is whatever address the peer's messages claim.  Suppose that someone starts a
- * copy of a voter's data directory on another machine, and later recovers a new cluster from that
- * copy.  Without this check, this node would conclude that the voter has moved to the new cluster,
- * although the real voter is still in ours. */
+ * record for that voter.  `peer->raft_addr` alone cannot be trusted: it comes from the peer's own
+ * messages, which a copy of the voter on another machine could have sent. */
 static bool is_voter_at_configured_address(const struct node *node, const struct peer *peer)
 {
     const struct configuration *current = configs_current(node);
@@ -164,27 +153,24 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
     split->newer_answer_us = node_now_us(node);
     if (node->modes.fenced || theirs.founded_ms == split->drill.founded_ms)
         return;
-    if (split->superseded_at[0] == '\0')
+    if (split->newer_addr[0] == '\0')
         split->newer_found_ms = node_now(node);
     split->newer_lineage = theirs;
-    memcpy(split->superseded_at, peer->raft_addr, sizeof split->superseded_at);
+    memcpy(split->newer_addr, peer->raft_addr, sizeof split->newer_addr);
     split_run(node);
 }
 
-/* Call this after finding a newer cluster that `holdfast recover` or `holdfast restore` has made
- * from this cluster's data.  Returns true if this cluster has been serving since before the newer
- * one was created.  In that case this cluster never lost its majority, so the recovery was only a
- * drill, and this node may keep serving.
- *
- * The test compares the wall clocks of two machines, so a wrong clock can make a real recovery look
- * like a drill.  Such a mistake cannot revive a dead cluster, because the test is made only while
- * this cluster is serving.  And the operator still learns of the newer cluster, because this node
- * raises an alarm even in a drill. */
+/* Returns true if our cluster has served without a break since before the newer cluster was
+ * founded.  There was then no outage to recover from, so the operator was only rehearsing a
+ * recovery.  Call only while our cluster is serving. */
 static bool is_drill(const struct node *node)
 {
     const struct split *split = node->split;
     uint64_t served_for_ms = saturating_sub(node_now(node), split->serving_since_ms);
     uint64_t serving_since_wall_ms = node->host.wall_ms(node->host.arg) - served_for_ms;
+    /* `founded_ms` comes from another machine's clock.  If the clocks disagree, a real recovery can
+     * pass as a rehearsal, and both clusters keep serving.  That case is not silent: the node still
+     * raises the alarm about a second cluster. */
     return serving_since_wall_ms < split->newer_lineage.founded_ms;
 }
 
@@ -192,7 +178,7 @@ static void keep_serving(struct node *node)
 {
     struct split *split = node->split;
     char text[LINEAGE_TEXT_MAX];
-    split->superseded_at[0] = '\0';
+    split->newer_addr[0] = '\0';
     if (!is_drill(node))
         return;
     split->drill = split->newer_lineage;
@@ -216,8 +202,8 @@ static void begin_fence(struct node *node)
     struct split *split = node->split;
     node->modes.fenced = node->modes.abstains = true;
     split->fenced_ms = node_now(node);
-    note_other(node, split->superseded_at, true);
-    node->host.fenced(node->host.arg, split->superseded_at);
+    note_other(node, split->newer_addr, true);
+    node->host.fenced(node->host.arg, split->newer_addr);
     node_wake(node);
 }
 
@@ -230,23 +216,22 @@ static void end_fence(struct node *node, const char *reason)
     log_info("this node is no longer fenced", "why=\"%s\"", reason);
 }
 
-/* A newer cluster (recovered or restored from our data) was found at `superseded_at`, the address
- * of one of our voters.  Returns true if our voter runs at that address again.
- *
- * The voter must have answered one of our status reports, on a connection that this node opened.
- * An incoming connection would prove nothing, because its sender can claim any address.
- *
- * That report must have been sent more than node_election_ms after the newer cluster's last answer.
- * Otherwise the newer cluster might still be running, at the address of another of our voters. */
+/* Returns true if the address at which the newer cluster was found (`newer_addr`) belongs to a
+ * voter of our own cluster again. */
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
+    /* The fence must stay while the newer cluster still answers at any voter's address.  So the
+     * voter's return counts only once the newer cluster has been silent for an election timeout. */
     uint64_t silent_from_us = split->newer_answer_us + 1000 * node_election_ms(node);
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
-        if (strcmp(peer->raft_addr, split->superseded_at) == 0 &&
-            is_voter_at_configured_address(node, peer))
+        if (strcmp(peer->raft_addr, split->newer_addr) == 0 &&
+            is_voter_at_configured_address(node, peer)) {
+            /* Trust only an answer to a message that this node sent to the address.  An incoming
+             * connection proves nothing, because its sender can claim any address. */
             return peer->probe.answered_us > silent_from_us &&
                    peers_link_status(node, peer->id).failure == NULL;
+        }
     return false;
 }
 
@@ -272,31 +257,19 @@ static void review_fence(struct node *node)
 {
     if (has_voter_returned(node)) {
         end_fence(node, "a member of its own cluster answers at that address again");
-        node->split->superseded_at[0] = '\0';
+        node->split->newer_addr[0] = '\0';
         node->modes.abstains = false;
     } else if (does_majority_serve(node)) {
-        /* This node's cluster still has a leader, so serve again.  But leave `abstains` set, so
-         * that this node does not vote yet.  A newer cluster, made by a restore or a recovery, may
-         * be running too.  If our leader fails now, this node must not help to elect another, or
-         * both clusters would go on accepting writes.  split_run clears `abstains` once this node
-         * itself has seen a stable leader. */
+        /* A majority serves with or without this node, so following its leader is harmless.  But if
+         * that leader fails, this node's vote could revive a cluster that the operator has
+         * replaced.  So leave `modes.abstains` set until this node has seen a stable leader
+         * itself. */
         end_fence(node, "a majority of the voters serves without it");
     }
 }
 
-/* `holdfast recover` or `restore` may have replaced this node's cluster by a newer one.  Once this
- * node has met such a newer cluster, this function decides whether the node keeps serving, or is
- * fenced (stops voting and serving).  split_guard.h has the full rules.
- *
- * The node keeps serving only if its own cluster is still in use.  Knowing a leader does not prove
- * that, for two reasons.  T is the longest time that an election may take.
- *   - The old members may have just come back from the outage that led to the recovery, and
- *     elected a leader.  So the cluster must have had a leader for at least T, or since before
- *     the recovery.
- *   - The leader may have died, and this node may not have noticed yet.  So after meeting the
- *     newer cluster, the node waits for T, and then checks that it still has a leader.
- *
- * This function needs no timer, because the status reports wake the event loop every second. */
+/* Decides whether this node keeps serving after it has found a newer cluster, one that was
+ * recovered or restored from our cluster's data.  split_guard.h has the rules. */
 void split_run(struct node *node)
 {
     struct split *split = node->split;
@@ -308,7 +281,7 @@ void split_run(struct node *node)
         review_fence(node);
         return;
     }
-    if (node->leader != 0 && split->serving_since_ms != 0 && split->superseded_at[0] == '\0')
+    if (node->leader != 0 && split->serving_since_ms != 0 && split->newer_addr[0] == '\0')
         return;
     uint64_t now_ms = node_now(node), election_ms = node_election_ms(node);
     uint64_t had_leader_ms =
@@ -318,15 +291,22 @@ void split_run(struct node *node)
         split->serving_since_ms = 0;
     else if (node->leader != 0 && split->serving_since_ms == 0)
         split->serving_since_ms = now_ms;
-    if (split->superseded_at[0] == '\0')
+    if (split->newer_addr[0] == '\0')
         return;
+    /* This node may keep voting only if our cluster is still in use.  Having a leader does not
+     * prove that: the members of a replaced cluster also elect one when they return from an outage.
+     * So the leader must have lasted for `election_ms`, long enough for clients to depend on it, or
+     * the newer cluster must be only a rehearsal. */
     bool has_lasted = split->serving_since_ms != 0 &&
                       (had_leader_ms >= split->serving_since_ms + election_ms || is_drill(node));
     node->modes.abstains = !has_lasted;
+    /* This node needs up to `election_ms` to notice a dead leader.  So after finding the newer
+     * cluster, wait that long before trusting `node->leader`. */
+    bool is_leader_confirmed = node->leader != 0 && now_ms >= split->newer_found_ms + election_ms;
     if (is_overdue || (node->role == RAFT_LEADER && !has_lasted)) {
-        log_writer_save_row(node, SUPERSEDED_ROW, split->superseded_at);
+        log_writer_save_row(node, SUPERSEDED_ROW, split->newer_addr);
         begin_fence(node);
-    } else if (has_lasted && node->leader != 0 && now_ms >= split->newer_found_ms + election_ms) {
+    } else if (has_lasted && is_leader_confirmed) {
         keep_serving(node);
     }
 }
@@ -341,6 +321,6 @@ void split_start(struct node *node)
         (void)lineage_parse(text, &split->drill);
     if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0')
         return;
-    snprintf(split->superseded_at, sizeof split->superseded_at, "%.*s", ADDRESS_MAX, text);
+    snprintf(split->newer_addr, sizeof split->newer_addr, "%.*s", ADDRESS_MAX, text);
     begin_fence(node);
 }

@@ -2,8 +2,9 @@
  * example after they lost their disks.  This node is then a *survivor*: it still has the earlier
  * cluster's data, which the new cluster lacks.
  *
- * A survivor reports itself to the nodes of the new cluster.  This file also stores those reports.
- * survivors.h has an example. */
+ * This file has the code for both sides.  A survivor reports itself to the nodes of the new
+ * cluster, and those nodes store the report to show it to the operator.  survivors.h has an
+ * example. */
 #include "survivors.h"
 
 #include "../peers.h"
@@ -35,9 +36,9 @@ struct survivors {
 
 /* ---- has another cluster taken over the address of one of this node's voters? */
 
-/* Returns true if this node currently uses `raft_addr` to reach a voter.  The address may come from
- * the log, or only from a message of that voter.  An address from a message is less reliable, but a
- * mistake here can at worst raise a false alarm. */
+/* Returns true if this node currently uses `raft_addr` to reach a voter.  The log may not have
+ * confirmed that address yet.  That is acceptable, because the result only decides whether to warn
+ * the operator of a second cluster. */
 static bool is_current_address_of_voter(const struct node *node, const char *raft_addr)
 {
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
@@ -61,25 +62,24 @@ static bool is_outsider(const struct node *node, const struct occupant *occupant
            statemachine_was_removed(node->sm, occupant->id);
 }
 
-/* `occupant` is the node that answers at the address of one of this cluster's voters.  Returns true
- * if it belongs to a second cluster that should be reported.
- *
- * Once the occupant has finished bootstrapping, its cluster is reported except in two cases:
- *   - The occupant has no leader.  It may be just one wiped or removed node, which will stop
- *     when the members refuse it.
- *   - Its cluster has another id, and comes from `holdfast recover` or `holdfast restore`
- *     (`has_lineage`).  split_guard.c handles that case. */
+/* `occupant` is the node that answers at the address of one of our voters.  Returns true if it
+ * belongs to a second cluster that the operator should be told about. */
 static bool belongs_to_rival_cluster(const struct node *node, const struct occupant *occupant)
 {
     if (!is_outsider(node, occupant))
         return false;
+    bool is_restored_or_recovered = occupant->has_lineage;
+    /* A restored or recovered cluster that is still forming may be waiting for this node to join.
+     * Tell the operator, who must first remove this node's old data. */
     if (occupant->bootstrapping)
-        /* The other cluster is still forming.  Report it only if it comes from a restore or a
-         * recovery (`has_lineage`).  Such a cluster may be stuck waiting for this node to join, and
-         * the operator needs to know that. */
-        return occupant->has_lineage;
+        return is_restored_or_recovered;
+    /* Do not report an occupant that has no leader.  It may be a single wiped or removed node
+     * rather than a cluster. */
+    if (!occupant->has_leader)
+        return false;
     bool has_other_id = occupant->cluster != node->config.identity.cluster;
-    return occupant->has_leader && !(has_other_id && occupant->has_lineage);
+    bool is_handled_by_split_guard = has_other_id && is_restored_or_recovered;
+    return !is_handled_by_split_guard;
 }
 
 bool node_is_displaced(const struct node *node, const struct occupant *occupant,
@@ -118,12 +118,10 @@ static void log_alarm(const struct node *node, const struct survivor *survivor)
                   "raft_addr=%s see=\"holdfast doctor\"", survivor->raft_addr);
 }
 
-/* Records a report that a survivor exists.  A survivor is a node that still has the data of an
- * earlier cluster, and has found a new cluster running at the address of one of the earlier
- * cluster's voters.  The survivor may be this node or another.
+/* Records a report about a survivor: a node that still has an earlier cluster's data, while a new
+ * cluster has formed without it.  The survivor may be this node or another.
  *
- * Only the latest report for each survivor's raft address is kept.  The table can store
- * MEMBERS_MAX survivors, as many as a cluster can have members.  Further survivors are ignored. */
+ * Keeps only the latest report for each survivor, and ignores survivors beyond MEMBERS_MAX. */
 void node_note_survivor(struct node *node, const struct survivor *survivor)
 {
     if (node->survivors == NULL)
@@ -143,31 +141,30 @@ void node_note_survivor(struct node *node, const struct survivor *survivor)
     }
 }
 
-/* `report` says that a node of another cluster runs at some address.  Returns true if the report
- * should be dropped, for either of these reasons:
- *   - The report has not been repeated within REFUSAL_VALID_MS.
- *   - Since the report, this node has heard from a member of its own cluster at that address.
- *     So the other cluster's node is no longer there.
- *
- * The second reason does not count while this node is bootstrapping.  This node has then not yet
- * recorded the ids of the members' data directories, and could mistake the other cluster's node for
- * a member. */
-static bool is_obsolete(const struct node *node, const struct survivor_report *report)
+static bool has_heard_member_at(const struct node *node, const char *raft_addr, uint64_t after_ms)
 {
-    const struct survivor *survivor = &report->survivor;
-    const char *other = is_this_node(node, survivor) ? survivor->rival_addr : survivor->raft_addr;
-    if (node_now(node) >= report->noted_ms + REFUSAL_VALID_MS)
-        return true;
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
-        if (peer->member && peer->last_contact_ms > report->noted_ms &&
-            strcmp(peer->raft_addr, other) == 0)
-            return !configs_bootstrapping(node);
+        if (peer->member && peer->last_contact_ms > after_ms &&
+            strcmp(peer->raft_addr, raft_addr) == 0)
+            return true;
     return false;
 }
 
-/* Drops the obsolete reports, and logs when the alarm about a second cluster has ended.  Runs in
- * each iteration of the event loop.  Reports expire in time without a timer of their own, because
- * the node's periodic status messages wake the loop every second. */
+/* `report` says that a cluster other than ours runs at some address.  Returns true if the report
+ * has expired, or if one of our own members has since been heard from at that address. */
+static bool is_obsolete(const struct node *node, const struct survivor_report *report)
+{
+    const struct survivor *survivor = &report->survivor;
+    const char *other_cluster_addr =
+        is_this_node(node, survivor) ? survivor->rival_addr : survivor->raft_addr;
+    if (node_now(node) >= report->noted_ms + REFUSAL_VALID_MS)
+        return true;
+    bool is_member_back = has_heard_member_at(node, other_cluster_addr, report->noted_ms);
+    /* While bootstrapping, this node can mistake a node of another cluster for one of its own
+     * members.  So do not trust `is_member_back` until bootstrapping is over. */
+    return is_member_back && !configs_bootstrapping(node);
+}
+
 void survivors_run(struct node *node)
 {
     struct survivors *all = node->survivors;

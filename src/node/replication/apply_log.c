@@ -55,13 +55,14 @@ struct applying {
     apply_fn *fn;
     /* True if the last iteration of the event loop used up its time budget for applying entries. */
     bool is_behind;
-    uint64_t applied_ms; /* The time at which an entry was last applied. */
-    /* The next regular flush is due --flush-interval after this time.  It is set to the current
-     * time whenever a flush ends, and whenever an entry is applied to an empty write buffer. */
+    uint64_t last_applied_ms;
+    /* The time from which --flush-interval counts.  The timer restarts when a flush ends.  It also
+     * restarts when a change is applied while no other change is waiting for a flush. */
     uint64_t flush_timer_start_ms;
-    /* A token bucket limits the small flushes of an idle node.  It holds SMALL_FLUSH_BURST flushes,
-     * and regains one per flush interval.  This is the time at which it will be full again. */
-    uint64_t burst_refilled_ms;
+    /* A rate limiter for an idle node's flushes of less than SMALL_FLUSH_BYTES.  Each such flush
+     * adds one --flush-interval to this timestamp.  The next one must wait until the timestamp is
+     * at most SMALL_FLUSH_BURST - 1 intervals in the future. */
+    uint64_t small_flush_limiter_ms;
     /* The flush in progress, or NULL.  It contains the changes of the entries up to `job_applied`.
      * The job is passed to the writer thread only once the local log has those entries on disk, and
      * `submitted` is then set. */
@@ -77,7 +78,8 @@ struct applying {
     uint64_t replay_bytes;
 };
 
-/* Copies the state's auth setting to an atomic variable, which the HTTP threads read. */
+/* The HTTP threads must not access the state machine.  So copy its auth setting to
+ * `node->auth_enabled`, an atomic_bool that they may read. */
 static void publish_auth(struct node *node)
 {
     bool enabled = statemachine_auth_enabled(node->sm);
@@ -93,8 +95,8 @@ void apply_start(struct node *node)
     node->apply_lacks_space = false;
     if (node->applying == NULL)
         node->applying = memory_new(sizeof *node->applying);
-    *node->applying =
-        (struct applying){ .flush_timer_start_ms = node_now(node), .applied_ms = node_now(node) };
+    *node->applying = (struct applying){ .flush_timer_start_ms = node_now(node),
+                                         .last_applied_ms = node_now(node) };
 }
 
 /* Applies as much of one entry as time, disk space and memory allow. Returns true if the entry is
@@ -158,9 +160,9 @@ bool apply_run(struct node *node, apply_fn *fn)
         node_wake(node);
     if (node->work == work_before)
         return false;
-    applying->applied_ms = node_now(node);
+    applying->last_applied_ms = node_now(node);
     if (was_flushed)
-        applying->flush_timer_start_ms = applying->applied_ms;
+        applying->flush_timer_start_ms = applying->last_applied_ms;
     return statemachine_applied(node->sm) > applied ||
            statemachine_readable_index(node->sm) > readable;
 }
@@ -214,11 +216,11 @@ static uint64_t idle_deadline(const struct node *node)
         return UINT64_MAX;
     uint64_t interval_ms = node->config.flush_ms;
     uint64_t idle_ms =
-        applying->applied_ms + min_u64(interval_ms / IDLE_FLUSH_DIVISOR, IDLE_FLUSH_MS);
+        applying->last_applied_ms + min_u64(interval_ms / IDLE_FLUSH_DIVISOR, IDLE_FLUSH_MS);
     if (!is_flush_small(node))
         return idle_ms;
     uint64_t burst_ms = (SMALL_FLUSH_BURST - 1) * interval_ms;
-    uint64_t allowed_ms = saturating_sub(applying->burst_refilled_ms, burst_ms);
+    uint64_t allowed_ms = saturating_sub(applying->small_flush_limiter_ms, burst_ms);
     return max_u64(idle_ms, allowed_ms);
 }
 
@@ -231,9 +233,10 @@ static bool is_replay_too_long(const struct node *node)
 uint64_t apply_deadline(const struct node *node)
 {
     const struct applying *applying = node->applying;
-    /* No timer is needed while a flush is in progress, or is waiting for a log write.  The writer
-     * threads wake the node when they finish. */
-    if (applying->job != NULL || !modes_can_flush(node) || !statemachine_has_unflushed(node->sm))
+    /* A flush has already begun.  It needs no timer, because the writer threads wake the node. */
+    if (applying->job != NULL)
+        return UINT64_MAX;
+    if (!modes_can_flush(node) || !statemachine_has_unflushed(node->sm))
         return UINT64_MAX;
     /* Do the state's first flush at once.  At startup, a node reads the cluster's configuration
      * from the state's file.  A newly joined node that restarted before its first flush would find
@@ -255,11 +258,10 @@ void apply_flush(struct node *node)
     struct applying *applying = node->applying;
     if (applying->job == NULL && node_now(node) >= apply_deadline(node)) {
         if (is_flush_small(node) && node_now(node) >= idle_deadline(node))
-            applying->burst_refilled_ms =
-                max_u64(applying->burst_refilled_ms, node_now(node)) + node->config.flush_ms;
-        /* The state records this node's security settings (enum recorded_protection).  Installing a
-         * snapshot replaces them with the settings of the snapshot's sender, so set them again
-         * before every flush. */
+            applying->small_flush_limiter_ms =
+                max_u64(applying->small_flush_limiter_ms, node_now(node)) + node->config.flush_ms;
+        /* Save this node's `protections` (whether it uses auth and peer TLS) with every flush.  An
+         * installed snapshot may have overwritten them with those of the snapshot's sender. */
         statemachine_set_protections(node->sm, node->config.protections);
         applying->job = statemachine_seal(node->sm, &applying->job_applied);
         applying->replay_bytes = 0;
@@ -283,7 +285,8 @@ void apply_flushed(struct node *node, struct state_job *job)
     applying->flush_timer_start_ms = node_now(node);
     node->stats.flushes++;
     histogram_add(&node->stats.flush_us, node_now_us(node) - applying->submitted_us);
-    node_wake(node); /* Writes may have been waiting for space in the write buffer. */
+    /* The flush has freed space in the write buffer, so stalled writes can continue. */
+    node_wake(node);
 }
 
 bool apply_is_flushing(const struct node *node)

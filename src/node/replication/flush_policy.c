@@ -2,8 +2,7 @@
  * It estimates the memory that the buffer and its flush need, and compares the estimate with
  * --write-buffer.
  *
- * Delaying a flush saves disk writes, because a page that changes many times is written only once.
- * So a flush is due only when memory runs short, or when a further delay would save no writes. */
+ * Flushing late saves disk writes: a page that changes many times is written only once. */
 #include "flush_policy.h"
 
 #include "../space/space.h"
@@ -13,24 +12,21 @@
 
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
-    /* Applying entries fills the write buffer, and flushing that buffer takes more memory for LMDB
-     * pages.  One unit of work (about 50 ns of processor time) adds at most this many bytes to the
-     * two together.  Dividing the memory that is left by this number gives the work that may still
-     * be done. */
+    /* Converts processor time to memory.  In one unit of work (about 50 ns), a node can apply only
+     * so many changes.  Buffering and flushing them takes at most this many bytes. */
     FLUSH_BYTES_PER_WORK = 4 * WORK_BUFFER_BYTES,
 };
 
-/* Thresholds for the memory that new changes need, both in the write buffer and for their flush.  A
- * change stops counting as new when its flush begins.  Each threshold is in eighths of
- * --write-buffer. */
+/* Thresholds for the memory that the next flush would need, in eighths of --write-buffer.  That
+ * memory is the sum of the buffered changes and the LMDB pages that the flush works on. */
 enum {
-    /* While a flush is running, the node pauses the deletion of compacted versions at this
-     * threshold.  The deletes take up space in the write buffer, and must leave enough for clients'
-     * writes. */
+    /* A sweep (the deletion of old key versions) pauses at this threshold if a flush is running.
+     * That leaves the rest of the write buffer for clients' writes. */
     SWEEP_DURING_FLUSH_EIGHTHS = 3,
-    FLUSH_DUE_EIGHTHS = 5, /* At this size a flush is due. */
-    /* Applying entries stops when new changes need this many eighths of --write-buffer. */
-    OPEN_PART_MAX_EIGHTHS = 6,
+    /* A flush is due at this threshold. */
+    FLUSH_DUE_EIGHTHS = 5,
+    /* The node stops applying entries at this threshold. */
+    STOP_APPLYING_EIGHTHS = 6,
 };
 
 static uint64_t eighths_of_budget(const struct node *node, unsigned eighths)
@@ -53,33 +49,30 @@ static uint64_t memory_bytes(const struct node *node, const struct buffer_usage 
     return buffer->bytes + new_pages_bytes + rewritten_bytes(node, buffer) + read_to_free_bytes;
 }
 
-/* `work` is a budget of processor time for tasks that add changes to the write buffer.  Returns
- * that budget, reduced so that the tasks cannot overfill the buffer.
- *
- * Two limits apply.  The changes that wait for a flush (`open`) and those being flushed (`sealed`)
- * must together fit into --write-buffer.  And `open` alone may take only three quarters of it, so
- * that there is space for new changes while those are flushed. */
 uint64_t flush_limit_work(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
     statemachine_buffer_usage(node->sm, &open, &sealed);
+    /* `open` has the changes for the next flush.  That flush may use only part of --write-buffer,
+     * so that there is room to apply more entries while it runs. */
     uint64_t left_for_open =
-        saturating_sub(eighths_of_budget(node, OPEN_PART_MAX_EIGHTHS), memory_bytes(node, &open));
+        saturating_sub(eighths_of_budget(node, STOP_APPLYING_EIGHTHS), memory_bytes(node, &open));
+    /* A running flush is writing the `sealed` changes.  `open` must fit into the memory that this
+     * flush leaves free. */
     uint64_t left_for_both =
         saturating_sub(node->config.write_buffer_bytes, open.bytes + memory_bytes(node, &sealed));
     uint64_t left = min_u64(left_for_open, left_for_both);
-    return left == 0 ? 0 : min_u64(work, 1 + left / FLUSH_BYTES_PER_WORK);
+    if (left == 0)
+        return 0;
+    uint64_t work_to_fill_buffer = 1 + left / FLUSH_BYTES_PER_WORK;
+    return min_u64(work, work_to_fill_buffer);
 }
 
 /* Returns how much of the time budget `work` may be spent on a sweep, the deletion of old versions.
  *
  * A sweep's deletes take up space in the write buffer.  If they filled the buffer, clients' writes
- * would wait for one flush after another.  So a sweep pauses earlier than clients' writes do.  The
- * thresholds, as parts of --write-buffer:
- *
- *   3/8   a sweep pauses if a flush is running
- *   5/8   a sweep always pauses, and a flush becomes due
- *   6/8   clients' writes pause */
+ * would have to wait for flushes.  So a sweep pauses when the buffer is 5/8 full, or 3/8 full
+ * during a flush.  Clients' writes go on until it is 6/8 full. */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -92,18 +85,17 @@ uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
     return left == 0 ? 0 : flush_limit_work(node, min_u64(work, 1 + rows * WORK_ROW_MIN));
 }
 
-/* A flush is due when the write buffer's memory runs short, or when further waiting gains little.
- *
- * Waiting pays off for existing pages: if a page changes many times before the flush, it is still
- * written only once.  New rows of the history gain nothing, because they are appended to fresh
- * pages, and collecting more of them only makes the flush longer.  So a flush is also due once the
- * appended bytes exceed both APPENDED_FLUSH_BYTES and the size of the existing pages to rewrite. */
+/* Returns true if the write buffer's memory runs short, or if delaying the flush would save few
+ * disk writes. */
 bool flush_is_due(const struct node *node)
 {
     struct buffer_usage open, sealed;
     statemachine_buffer_usage(node->sm, &open, &sealed);
     /* The threshold differs between nodes, so that a majority rarely flushes at the same time. */
     uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
+    /* Delaying a flush saves disk writes only for existing pages, which may change again.  It saves
+     * none for new versions of keys, which are appended to fresh pages.  So stop delaying once the
+     * flush would append more bytes than it rewrites. */
     uint64_t appended_limit = jitter + max_u64(APPENDED_FLUSH_BYTES, rewritten_bytes(node, &open));
     return memory_bytes(node, &open) >= eighths_of_budget(node, FLUSH_DUE_EIGHTHS) ||
            open.appended_bytes >= appended_limit;

@@ -1,9 +1,9 @@
 /* follower_pacing.c - chooses the followers that get new entries immediately.
  *
- * An entry is committed once a majority has it.  So the leader sends new entries at once only to as
- * many followers as a majority needs, and chooses those that acknowledge fastest.  Entries for the
- * other followers are delayed by up to config.linger_ms, so that several entries share one message
- * and one disk flush.
+ * An entry is committed once a majority has it.  So the leader chooses just enough of the fastest
+ * followers for a majority, and sends new entries to them immediately.  Entries for the other
+ * followers are delayed by up to config.linger_ms, so that several entries share one message and
+ * one disk flush.
  *
  * Example: in a cluster of three, the leader and one follower are a majority.  If follower B
  * acknowledges in 1 ms and follower C in 3 ms, B gets each entry at once, and C gets batches.
@@ -18,8 +18,7 @@
 #include <holdfast/arithmetic.h>
 #include <holdfast/configuration.h>
 
-/* The leader sends new entries at once only to the followers that it needs for a commit.  A
- * follower that is more than this many entries behind is not chosen as one of them. */
+/* A follower that is more than this many entries behind the leader is not keeping up. */
 enum { LAG_MAX = 16 * 1024 };
 
 void pacing_sent(struct node *node, struct peer *peer, raft_index last)
@@ -44,9 +43,9 @@ static bool keeps_up(const struct node *node, const struct raft_progress *progre
            progress->match + LAG_MAX >= raft_last_index(node->raft);
 }
 
-/* Returns how many followers must acknowledge an entry to commit it.  Only that many followers get
- * new entries at once, and the others get them in delayed batches.  During a joint configuration,
- * or if the leader is not a voter, returns UINT32_MAX so that no follower is delayed. */
+/* Returns how many followers must acknowledge an entry to commit it.  The leader may delay its
+ * appends to the remaining followers.  Returns UINT32_MAX, so that no follower is delayed, during a
+ * joint configuration or if the leader is not a voter. */
 static uint32_t followers_needed(const struct node *node)
 {
     const struct configuration *current = configs_current(node);
@@ -54,8 +53,9 @@ static uint32_t followers_needed(const struct node *node)
     return current->members.joint || !is_voter ? UINT32_MAX : configs_voters(current) / 2;
 }
 
-/* Returns how long the follower takes to acknowledge entries: its average, or the age of its
- * unacknowledged append if that is greater. Returns UINT64_MAX if it lags or is unreachable. */
+/* Returns the follower's average time to acknowledge an append.  If an append has already been
+ * waiting for longer, returns that wait instead.  Returns UINT64_MAX if the follower is
+ * unreachable, or does not keep up with the log. */
 static uint64_t delay_us(struct node *node, const struct raft_progress *member)
 {
     const struct peer *peer = peers_find(node, member->id);

@@ -20,7 +20,6 @@ void pacing_reset(struct node *node, struct peer *peer);
 /* Sends at once the entries that are being delayed for the follower `id`.  Call this when that
  * follower needs the entries to complete a request. */
 void pacing_flush(struct node *node, raft_id id);
-/* Whether new entries are sent to this follower without delay. */
 bool pacing_is_immediate(struct node *node, raft_id id);
 
 #endif

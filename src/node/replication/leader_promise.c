@@ -20,9 +20,9 @@ static const char ROW[] = "promised_ms";
 
 struct promise {
     uint64_t started_ms;
-    /* A follower promises its leader not to vote for another node for some time.  This node's
-     * promises must not last longer than this.  The value is a copy of the one on disk, from which
-     * a restarted node learns how long its earlier promises may still run. */
+    /* A follower promises its leader not to vote for another node for a while.  No promise of this
+     * node lasts longer than `longest_ms`.  The value is also on disk, so that a restarted node
+     * knows how long to withhold its vote. */
     uint32_t longest_ms;
     bool saving;
 };

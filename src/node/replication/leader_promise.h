@@ -1,8 +1,11 @@
-/* leader_promise.h - makes a follower's promise to its leader survive a restart.
+/* leader_promise.h - makes a follower keep its promise to the leader across a restart.
  *
- * In each reply to a heartbeat, a follower promises not to vote for another node for some time. The
- * leader relies on these promises to serve reads without asking a majority (docs/internals/RAFT.md,
- * "Leases"). The longest duration that this node promises is stored with its log. */
+ * In each reply to a heartbeat, a follower promises not to vote for another node for some time.
+ * The leader relies on these promises to serve reads without asking a majority
+ * (docs/internals/RAFT.md, "Leases").
+ *
+ * A restarted node has forgotten its promises.  So the node stores on disk how long a promise can
+ * last at most, and does not vote for that long after a restart. */
 #ifndef NODE_REPLICATION_LEADER_PROMISE_H
 #define NODE_REPLICATION_LEADER_PROMISE_H
 
@@ -15,19 +18,19 @@ void promise_start(struct node *node);
  * time that this node may promise.  After a restart, the node must wait this long before it
  * votes. */
 uint32_t promise_longest_ms(const struct node *node);
-/* Saves the configured minimum election timeout to disk, as the new value of promise_longest_ms.  A
- * higher value is saved at once.  A lower value is saved only after the promises from before this
- * node's restart have expired.
+/* A promise not to vote lasts for the minimum election timeout, so this function saves the
+ * configured timeout to disk as the new promise_longest_ms.  A higher value is saved at once.  A
+ * lower value is saved only after the promises from before this node's restart have expired.
  *
  * For example, the node promises 10 s, and is restarted with a timeout of 1 s.  If it saved 1 s at
  * once and restarted again, it would wait only 1 s before voting, and break its promise. */
 void promise_update_longest(struct node *node, uint64_t now_ms);
-/* Writes the current value of promise_longest_ms to disk again, unless such a write is already
- * pending.  The write changes nothing.  Its purpose is to give an idle disk some work, so that the
- * node can measure the disk's speed (probation.c). */
+/* Writes the value of promise_longest_ms to disk again, unchanged.  probation.c uses this harmless
+ * write to measure the speed of an idle disk.  Does nothing if the value is already being
+ * written. */
 void promise_save_again(struct node *node);
-/* Call for every finished write to the Raft log.  If `job` has stored a value for
- * promise_longest_ms, that value now takes effect.  Other jobs are ignored. */
+/* Call for every finished write to the Raft log.  If `job` has saved a new value for
+ * promise_longest_ms, that value takes effect now.  Other jobs are ignored. */
 void promise_saved(struct node *node, const struct log_job *job);
 
 #endif

@@ -1,5 +1,6 @@
-/* lease_clock.c - converts between this node's monotonic clock and the lease clock, the replicated
- * count of milliseconds by which leases expire. */
+/* lease_clock.c - converts between this node's monotonic clock and the lease clock.  The lease
+ * clock is a replicated counter of milliseconds, against which the deadlines of leases are
+ * checked. */
 #include "lease_clock.h"
 
 #include <holdfast/arithmetic.h>
@@ -9,12 +10,8 @@
 
 struct lease_clock {
     uint64_t last_entry_ms; /* When this node got the last entry of its log, or was started. */
-    /* The local time that corresponds to the last applied entry.  The lease clock's current value
-     * is its value at that entry, plus the time that has passed since `applied_entry_ms`.
-     *
-     * A leader needs the exact time, to compute the deadlines of the leases from earlier terms.
-     * The field is exact once the leader has applied the first entry of its term.  A follower has
-     * only an estimate, and uses it only to report how much time is left. */
+    /* The monotonic time at which the last applied entry was appended to this node's log.  It can
+     * be an estimate, because the node does not remember that time for every entry. */
     uint64_t applied_entry_ms;
 };
 
@@ -38,9 +35,8 @@ uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term)
 
 void lease_clock_on_received(struct node *node)
 {
-    /* If this node becomes the leader, it adds the time since `last_entry_ms` to the lease clock.
-     * node_now is rounded down, so it may lie before the entry's arrival, in time that the previous
-     * leader has already added.  Round up, so that no time is added twice. */
+    /* The lease clock advances by the time since `last_entry_ms`.  node_now rounds down, which
+     * would make that time too long, and could expire a lease early.  So round up. */
     node->lease_clock->last_entry_ms = node_now(node) + 1;
 }
 
@@ -50,6 +46,7 @@ void lease_clock_on_new_state(struct node *node)
     node->lease_clock->applied_entry_ms = node->lease_clock->last_entry_ms;
 }
 
+/* Sets `applied_entry_ms` to the time at which `record` was appended to this node's log. */
 void lease_clock_on_applied(struct node *node, const struct record *record)
 {
     struct lease_clock *clock = node->lease_clock;
@@ -58,6 +55,9 @@ void lease_clock_on_applied(struct node *node, const struct record *record)
     else if (node->role == RAFT_LEADER && record->index == node->term_first_index)
         clock->applied_entry_ms = node->led_since_ms;
     else
+        /* `elapsed_ms` is the time between the previous entry and this one, as measured by the
+         * leader that proposed this entry.  If that leader is another node, the sum is only an
+         * estimate. */
         clock->applied_entry_ms =
             min_u64(clock->applied_entry_ms + record->elapsed_ms, clock->last_entry_ms);
 }

@@ -31,13 +31,13 @@ enum {
     /* Entries kept for lagging followers may fill 1/KEEP_DIVISOR of the log's space. */
     KEEP_DIVISOR = 4,
     /* A follower that is fetching a snapshot will next need the log entries after that snapshot.
-     * The log keeps those entries as long as they fit into the larger of two sizes:
-     * FETCH_KEEP_FACTOR times the bytes that the log normally keeps, or SNAPSHOT_SIZE_FACTOR times
-     * the snapshot's size. */
+     * The log may keep this many times its usual number of bytes for such a follower. */
     FETCH_KEEP_FACTOR = 4,
+    /* If this multiple of the snapshot's size is larger, the log may keep that many bytes
+     * instead. */
     SNAPSHOT_SIZE_FACTOR = 2,
-    /* A reachable follower may still need entries that the log would normally drop.  For that
-     * follower, the log keeps up to FOLLOWER_KEEP_FACTOR times its normal number of entries. */
+    /* The log may keep this many times the usual number of entries, if a reachable follower still
+     * needs them. */
     FOLLOWER_KEEP_FACTOR = 2,
     /* Old entries are dropped in batches.  A batch must reach 1/GOAL_STEP_DIVISOR of the number of
      * entries that the log normally keeps, or GOAL_STEP_MAX entries, whichever is less. */
@@ -52,10 +52,9 @@ enum {
 struct compaction {
     raft_index goal; /* The entries up to this index may be dropped. */
     raft_index base; /* The entries up to this index are already dropped, or are being dropped. */
-    /* These two fields record the inputs from which `goal` was last computed.  `checked_durable` is
-     * the index of the last entry that was flushed to the state's file at that time.
-     * `checked_sample_ms` is the time of the measurement of free disk space that was used. */
+    /* The index up to which the state was flushed when `goal` was last computed. */
     raft_index checked_durable;
+    /* The timestamp of the disk space measurement from which `goal` was last computed. */
     uint64_t checked_sample_ms;
 };
 
@@ -115,10 +114,8 @@ static void move_goal(struct node *node)
     struct compaction *c = node->compaction;
     const struct space_sample *sample = space_last_sample(node);
     raft_index durable = statemachine_durable_index(node->sm);
-    /* `goal` is the index up to which the log may be compacted.  Recompute it only after a flush of
-     * the state, or after a new measurement of free disk space.  `goal` also depends on the
-     * followers' progress, but disk space is measured periodically, so that progress is picked up
-     * at the next measurement. */
+    /* Recompute the goal after each flush of the state, and at regular intervals.  The periodic
+     * measurement of disk space serves as the timer. */
     if (durable == c->checked_durable && sample->at_ms == c->checked_sample_ms)
         return;
     c->checked_durable = durable;
@@ -171,17 +168,16 @@ void compact_run(struct node *node)
     if (c->base >= c->goal || log_writer_is_dropping(node))
         return;
     raft_index last = min_u64(c->goal, c->base + STEP_ENTRIES);
-    /* To drop the entries up to `last`, we need the term of the entry `last`.  The Raft core
-     * remembers only a limited number of terms, and cannot tell the term of an entry before
-     * `core_base`.  If `last` is such an entry, drop up to `core_base` instead, but never beyond
-     * `c->goal`. */
-    raft_index core_base = raft_first_index(node->raft) - 1;
-    if (last < core_base && core_base <= c->goal)
-        last = core_base;
+    /* Compacting up to `last` requires the term of that entry.  The Raft core remembers a limited
+     * number of terms (RAFT_RUNS_MAX), so it may have forgotten the terms of the log's oldest
+     * entries.  In that case, raise `last` to the first index whose term is known. */
+    raft_index first_with_known_term = raft_first_index(node->raft) - 1;
+    if (last < first_with_known_term && first_with_known_term <= c->goal)
+        last = first_with_known_term;
     raft_term term = raft_term_at(node->raft, last);
     struct raft_event event = { .type = RAFT_COMPACTED, .compacted.last = last };
     if (term == 0)
-        return;
+        return; /* The term is unknown, so nothing can be dropped yet. */
     term_history_save(node, last);
     if (core_step(node, &event, NULL) != RAFT_OK)
         return;

@@ -134,9 +134,9 @@ void log_writer_stop(struct node *node)
 
 static void attach_drop(struct log_writer *w, struct log_job *job)
 {
-    /* A job that already has a `base` installs a snapshot.  That deletes more old entries than the
-     * pending deletion up to `drop_index` would, so cancel the pending deletion. */
-    if (job->base != 0)
+    bool installs_snapshot = job->base != 0;
+    /* A snapshot's installation deletes the old entries anyway, so cancel the pending deletion. */
+    if (installs_snapshot)
         w->drop_index = 0;
     if (w->drop_index == 0 || w->is_drop_in_flight)
         return;
@@ -189,10 +189,9 @@ const char *log_writer_saved_row(const struct log_job *job, const char *key)
     return job->n_meta == 1 && strcmp(job->meta[0].key, key) == 0 ? job->meta[0].text : NULL;
 }
 
-/* Advances node->durable after a log write that ended at the index `last` has finished.  A later
- * write that is still pending may overwrite some of the entries up to `last`, and the replacements
- * are not durable yet.  So node->durable stays below the first index of every pending write
- * (pitfall B16 in docs/internals/TESTING.md). */
+/* Advances node->durable towards `last`, the last index of a finished log write.  Stops before the
+ * first index of any pending write, because that write replaces the entries from there on, and the
+ * replacements are not durable yet (pitfall B16 in docs/internals/TESTING.md). */
 static void note_durable(struct node *node, raft_index last)
 {
     const struct log_writer *w = node->log_writer;

@@ -25,7 +25,8 @@ void log_writer_stop(struct node *node);
 void log_writer_accept(struct node *node, struct log_job *job);
 /* Passes the job to the log's writer thread. The finished job returns through node_on_storage. */
 void log_writer_submit(struct node *node, struct log_job *job);
-/* Call with each finished job, in order. Advances node->durable and node->durable_ticket. */
+/* Call with each finished job, in order.  Records that the job's write is on disk, and advances
+ * node->durable, the index of the last entry that would survive a crash. */
 void log_writer_done(struct node *node, const struct log_job *job);
 /* Starts to write `text` under `key` to the `meta` table of the log's database, which holds this
  * node's local settings. The write is ordered with the writes of entries. */

@@ -121,17 +121,16 @@ static bool append_add(void *arg, raft_index index, struct slice record)
     return append->left > 0;
 }
 
-/* Returns true if the send queue to the follower is so long that the entries of the append `msg`
- * should not be sent yet.  The Raft core limits the number of messages in flight, but not their
- * size.  On a slow link the queue would overflow and drop an append, which would make all later
- * appends useless.
- *
- * An append with `prev` 0 is never held back.  The caller records a held append by setting
- * `peer->truncated_at` to `prev`, and a 0 in that field would mean that nothing is held back. */
+/* Returns true if the send queue to the follower is so long that the append `msg` should be
+ * postponed.  The Raft core limits the number of messages in flight, but not their size.  On a slow
+ * link the queue would overflow and drop an append, which would make all later appends useless. */
 static bool is_congested(const struct node *node, const struct raft_msg *msg)
 {
-    return msg->append.prev > 0 &&
-           peers_link_status(node, msg->to).backlog_bytes >= APPEND_BYTES_MAX;
+    /* send_append postpones an append by storing `prev` in a field where 0 means "none".  So an
+     * append whose `prev` is 0 cannot be postponed. */
+    if (msg->append.prev == 0)
+        return false;
+    return peers_link_status(node, msg->to).backlog_bytes >= APPEND_BYTES_MAX;
 }
 
 static void send_append(struct node *node, const struct raft_msg *msg)
@@ -248,12 +247,6 @@ static bool is_grant(const struct raft_msg *msg, bool pre)
     return msg->type == RAFT_VOTE_REPLY && msg->vote_reply.granted && msg->vote_reply.pre == pre;
 }
 
-/* Sends the held messages whose log writes have become durable.
- *
- * If this node's vote is slow to reach the disk, the candidate may time out and ask for pre-votes
- * again.  The granted pre-vote is then held behind the vote.  If both were sent, the vote could
- * elect a leader, and the pre-vote could start another election that deposes the new leader.  So a
- * granted pre-vote that follows a granted vote is dropped. */
 void outbox_release(struct node *node)
 {
     struct outbox *box = node->outbox;
@@ -263,7 +256,13 @@ void outbox_release(struct node *node)
         const struct raft_msg *msg = &box->held[i];
         if (msg->after > node->durable_ticket) {
             box->held[kept++] = *msg;
-        } else if (!is_outdated(node, msg) && !(has_voted && is_grant(msg, true))) {
+            continue;
+        }
+        /* While our vote was waiting for the disk, the candidate may have timed out and asked for a
+         * pre-vote.  If we sent both grants now, the vote could elect the candidate, and the
+         * pre-vote could make it start a needless new election.  So send only the vote. */
+        bool is_pre_vote_after_vote = has_voted && is_grant(msg, true);
+        if (!is_outdated(node, msg) && !is_pre_vote_after_vote) {
             has_voted = has_voted || is_grant(msg, false);
             send_now(node, msg);
         }

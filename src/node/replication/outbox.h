@@ -10,7 +10,8 @@
 
 #include <holdfast/raft.h>
 
-/* The maximum total size of the entries that are sent for one append message from the Raft core. */
+/* An append from the Raft core sends at most this many bytes of entries, even if it is split into
+ * several network frames.  The core sends the remaining entries later. */
 enum { APPEND_BYTES_MAX = 4 * 1024 * 1024 };
 
 void outbox_start(struct node *node);

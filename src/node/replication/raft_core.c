@@ -314,9 +314,6 @@ static void note_lost_leader(struct node *node, uint64_t now_ms)
         leader->silent = true;
 }
 
-/* Returns true if the event is a message that elections depend on.  core_step drops these messages
- * while the node must not vote.  That also keeps the node from winning an election, because even
- * its vote for itself arrives as a message. */
 static bool is_part_of_election(const struct raft_event *event)
 {
     return event->type == RAFT_RECV &&
@@ -333,6 +330,9 @@ enum raft_status core_step(struct node *node, struct raft_event *event, const st
     raft_id leader = node->leader;
     raft_term term = node->term;
     ASSERT(!core->stepping);
+    /* A node that must not vote must not be elected either.  So drop the votes that it receives, as
+     * well as the requests for its vote.  That includes its own vote, which the outbox loops back
+     * to it as a message. */
     if (!modes_can_vote(node) && is_part_of_election(event))
         return RAFT_INVALID;
     core->stepping = true;
@@ -407,10 +407,9 @@ static void step(struct node *node, struct raft_event event)
     ASSERT(status != RAFT_INVALID || event.type == RAFT_RECV);
 }
 
-/* Call when this node has become the leader.  Tells the Raft core which peers are already known to
- * be unreachable.  While a voter is unreachable, commits may need the acknowledgements of the
- * witness (a voter without data).  Without this report, the core would wait a whole commit timeout
- * for the missing voter before it turns to the witness. */
+/* Call when this node has become the leader.  Tells the Raft core which peers are presumed down.
+ * If the cluster has a witness (a voter without data), the core can then commit with the witness's
+ * help at once, instead of waiting for those peers to time out. */
 static void report_silent_peers(struct node *node)
 {
     node->core->silent_reported_term = node->term;

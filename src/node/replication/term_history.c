@@ -1,14 +1,16 @@
 /* term_history.c - records the log index at which each term begins.  Before this node installs a
  * snapshot, it compares its history with the sender's, to find out whether the snapshot lacks any
- * of this node's entries.  The history is stored as text in the rows `terms`, `terms.1` and so on
- * of the log's `meta` table.
+ * of this node's entries.
  *
- * Plain Raft needs no such check, because a leader and its snapshot have all committed entries.
- * But a member that was started from an old copy of its data directory can help to elect a leader
- * that lacks some.  Installing that leader's snapshot could destroy the last copy of those entries.
+ * Plain Raft needs no such check, because a leader has all committed entries.  But a member that
+ * was started from an old copy of its data directory breaks Raft's rules in two ways:
+ *   - It can help to elect a leader that lacks committed entries.  That leader's snapshot could
+ *     overwrite the last copy of those entries.
+ *   - It can vote twice in one term, so that the term has two leaders.  To tell their logs apart,
+ *     the history includes a checksum of each term's first entry.
  *
- * Such a member can even vote twice in one term, so that the term has two leaders.  To tell the
- * logs of those two leaders apart, the history includes a checksum of each term's first entry. */
+ * The history is stored as text in the rows `terms`, `terms.1` and so on of the log's `meta`
+ * table. */
 #include "term_history.h"
 
 #include "log_writer.h"
@@ -24,8 +26,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* The maximum number of terms kept in memory.  Fewer are saved if the list, written as text, would
- * exceed TERM_TEXT_MAX bytes. */
+/* The maximum number of terms kept in memory.  The copy on disk may hold fewer, because it is
+ * limited to TERM_TEXT_MAX bytes. */
 enum { TERMS_MAX = 1024 };
 
 struct term_start {
@@ -242,15 +244,8 @@ static struct raft_position last_shared(const struct term_history *a, const stru
     return (struct raft_position){ 0 };
 }
 
-/* Decides what this node must copy aside before it installs `snapshot`, which erases the node's log
- * and state.  `text` lists the terms in the sender's log.  The function uses that list to find the
- * first index at which the two logs differ.  There are three cases:
- *   - The logs do not differ before this node's log ends, or before the snapshot ends.  Copy
- *     nothing.
- *   - The logs differ only after this node's commit index.  Copy the differing entries.  They
- *     may be committed all the same, because a node forgets its commit index in a crash.
- *   - The logs differ earlier.  Copy the entries and the state, because the snapshot may lack
- *     changes that this node has applied. */
+/* Installing `snapshot` could destroy writes that only this node has.  Returns what the node must
+ * back up first.  `text` lists the index at which each term begins in the sender's log. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot)
 {
@@ -259,10 +254,14 @@ struct set_aside term_history_compare(struct node *node, const char *text,
         parse(text, (struct raft_position){ snapshot->index, snapshot->term });
     extend(node, &own, raft_last_index(node->raft));
     struct raft_position shared = last_shared(&own, &senders);
+    /* One log is a prefix of the other, so nothing conflicts. */
     if (shared.index >= min_u64(own.last, snapshot->index))
         return (struct set_aside){ .what = SET_ASIDE_NOTHING };
+    /* The logs differ only after this node's commit index.  Save the differing entries anyway: a
+     * crash may have made this node forget that they were committed. */
     if (shared.index >= max_u64(node->commit, log_base(node)))
         return (struct set_aside){ SET_ASIDE_ENTRIES, shared };
+    /* Committed entries differ, so the snapshot may lack changes that this node has applied. */
     raft_index flushed = max_u64(statemachine_durable_index(node->sm), log_base(node));
     return (struct set_aside){ SET_ASIDE_STATE, position_at(node, flushed) };
 }

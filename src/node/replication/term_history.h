@@ -36,16 +36,20 @@ void term_history_save(struct node *node, raft_index last);
  * up to the index `last`, and is sent with a snapshot at that index. */
 void term_history_text(struct node *node, raft_index last, char out[TERM_TEXT_MAX]);
 
-/* Returns what this node must save in a separate folder before it installs `snapshot`: nothing, its
- * log entries, or both its entries and its state.  The installation would otherwise destroy data
- * that this node has and the snapshot lacks.  `text` comes from the snapshot's sender, and says at
- * which index each recent term began in the sender's log. */
+/* Decides what this node must back up before it installs `snapshot`: nothing, its log entries, or
+ * its entries and its state.  `text` is the sender's term_history_text.
+ *
+ * The backup may be the last copy of committed entries.  For example, a voter is restarted from an
+ * old disk image, and so helps to elect a leader that lacks those entries.  That leader's snapshot
+ * lacks them too. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot);
-/* Call when installing a snapshot.  Replaces this node's term history by `text`, the history of the
- * snapshot's sender.  `install` is the log write that installs the snapshot.  Fills `rows` with the
- * `meta` rows that store the new history, and returns their number.  The caller must add those rows
- * to `install`. */
+/* Call when installing a snapshot.  Replaces this node's list of where each term began by `text`,
+ * the sender's term_history_text.  `install` is the log write that installs the snapshot, and
+ * supplies the snapshot's last index and term.
+ *
+ * The new list must be saved in that same write.  So the function encodes the list into `rows`,
+ * which the caller must add to `install`.  Returns the number of rows. */
 uint32_t term_history_adopt(struct node *node, const char *text, const struct log_job *install,
                             struct meta_put rows[TERM_ROWS_MAX]);
 

@@ -256,21 +256,34 @@ static enum access refuse(struct op *op, enum err err)
     return ACCESS_REFUSED;
 }
 
-/* This node has denied a request, but its state may be outdated.  Returns false if the node should
- * catch up with the leader and check again.  Returns true if the request can fail at once:
- *   - A stale read accepts outdated state, unless it asks for a revision that is not applied yet.
- *   - A root token's rights do not depend on the log.  But an import blocks even root's access to
- *     keys, so during an import the node catches up to see whether the import has ended.
- *   - Some requests, such as a backup, never wait for the log. */
+/* This node has denied `op`, but its state may be outdated.  Returns true if `op` can fail at once,
+ * and false if the node should catch up with the leader and check again. */
 static bool is_denial_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);
+    /* The client has agreed to an answer from outdated state, as long as that state has reached
+     * `min_revision`.  A denial is such an answer. */
     if (reads && op->read.consistency == CONSISTENCY_STALE)
         return op->read.min_revision <= statemachine_revision(node->sm);
+    /* Root's rights are fixed, so a second check would fail too.  The exception is an import from
+     * etcd, which locks root out of the keys until it ends. */
     if (op->credential.kind == CREDENTIAL_ROOT && !statemachine_is_importing(node->sm))
         return true;
-    bool waits_for_log = reads || op_is_write(op) || op->type == OP_WATCH || op->type == OP_CHANGE;
-    return !waits_for_log;
+    bool supports_recheck =
+        reads || op_is_write(op) || op->type == OP_WATCH || op->type == OP_CHANGE;
+    return !supports_recheck;
+}
+
+/* Returns true if a log entry that this node has not applied yet could take away the permission for
+ * `op`. */
+static bool may_lose_permission(struct node *node, const struct op *op)
+{
+    bool is_auth_off = op->credential.kind == CREDENTIAL_UNCHECKED;
+    /* An unapplied entry could turn authentication on.  Ignore that risk only if no role or token
+     * exists yet, because such an entry is then unlikely. */
+    if (is_auth_off)
+        return statemachine_has_identities(node->sm);
+    return !is_trusted(op);
 }
 
 enum access access_submit(struct node *node, struct op *op)
@@ -284,18 +297,11 @@ enum access access_submit(struct node *node, struct op *op)
     if (kind == CREDENTIAL_NONE && needs_identity(op))
         return refuse(op, ERR_UNAUTHENTICATED);
     enum err err = authorize(node, op);
-    /* Only membership changes (OP_CHANGE) need extra care here.  A write's permissions are checked
-     * again when it is applied, but a membership change's are not.  If this node lags, it could
-     * accept a change from a client whose permission is already revoked.  So the change waits until
-     * this node has caught up, if a revocation is possible.
-     *
-     * With authentication on, it is possible for every client except root and other nodes.  With
-     * authentication off (CREDENTIAL_UNCHECKED), an unapplied entry could turn authentication on,
-     * which we expect only if roles or tokens exist. */
-    bool may_be_revoked =
-        kind == CREDENTIAL_UNCHECKED ? statemachine_has_identities(node->sm) : !is_trusted(op);
+    /* Unlike a write, a membership change is not authorized again when it is applied.  So it must
+     * not rely on a permission that may be out of date. */
+    bool must_catch_up_first = op->type == OP_CHANGE && may_lose_permission(node, op);
     if (err == OK)
-        return op->type == OP_CHANGE && may_be_revoked ? ACCESS_LATER : ACCESS_GRANTED;
+        return must_catch_up_first ? ACCESS_LATER : ACCESS_GRANTED;
     /* The request needs a newer cluster version.  An entry that this node has not applied yet may
      * already have raised the version, so check again after catching up. */
     if (err == ERR_NOT_FINALIZED)

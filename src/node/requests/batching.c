@@ -1,8 +1,8 @@
 /* batching.c - decides whether the leader delays a group commit to collect more writes.
  *
- * Many clients send their next write as soon as the last one is answered, so the leader may wait
- * briefly for those writes.  It tracks how much time this waiting has saved and how much it has
- * wasted, and stops waiting while the waste is greater.  batching.h has an example. */
+ * A write that just misses a commit must wait for that commit, and then for its own.  A short delay
+ * lets the write join the first commit instead.  The delay is wasted if no write comes.  If recent
+ * delays have wasted more time than they saved, the leader commits at once. */
 #include "batching.h"
 
 #include <holdfast/arithmetic.h>
@@ -17,9 +17,8 @@ enum {
      * writes, minus the time that it has wasted.  The balance is kept within plus or minus the
      * duration of this many commits, so that the leader adapts quickly when the load changes. */
     BALANCE_COMMITS = 8,
-    /* The leader stops waiting for more writes once `balance_us` is negative.  Without waiting, it
-     * could never save time again, and the balance would stay negative.  So each batch adds a small
-     * credit to the balance.  The credits of this many batches cancel out one wasted wait. */
+    /* The leader stops delaying batches if the delays waste more time than they save.  It tries a
+     * delay again after about this many batches, in case the load has changed. */
     RETRY_BATCHES = 128,
 };
 
@@ -41,21 +40,22 @@ bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_u
     return now_us < batching->until_us;
 }
 
-/* The leader may delay a commit to collect more writes.  The delay begins at `since_us`, and lasts
- * until `until_us` at the latest.  Returns the time that the delay has saved per write, or a
- * negative number if it has wasted time.
- *
- * Example: a commit takes 4 ms, so the leader waits up to 4 ms for a second write.  That write
- * arrives after 1 ms, and shares the first write's commit.  Without the delay, it would have queued
- * behind that commit for 3 ms.  So one of two writes has saved 3 ms, and the result is 1.5 ms.  If
- * no second write arrives, the whole delay was wasted, and the result is -4 ms. */
+/* The leader may have delayed this batch so that late writes could join it.  Estimates the average
+ * latency that a write in the batch has gained from that delay.  The result is negative if the
+ * delay was in vain, and 0 if there was no delay. */
 static int64_t gain_us(const struct batching *batching, uint64_t now_us)
 {
     if (batching->until_us == 0)
         return 0;
-    if (now_us < batching->until_us)
-        return (int64_t)(batching->until_us - now_us) / 2;
-    return -(int64_t)(now_us - batching->since_us);
+    bool has_waited_in_vain = now_us >= batching->until_us;
+    if (has_waited_in_vain)
+        return -(int64_t)(now_us - batching->since_us);
+    /* Without the delay, a commit would have begun at `since_us` and ended at about `until_us`.  A
+     * write that arrived after `since_us` would have had to wait for that end, but can now be
+     * committed at `now_us`. */
+    int64_t saved_per_late_write_us = (int64_t)(batching->until_us - now_us);
+    /* Average over the whole batch, assuming that half of its writes were late. */
+    return saved_per_late_write_us / 2;
 }
 
 void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
@@ -63,6 +63,7 @@ void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t c
 {
     uint64_t wait_us = min_u64(commit_us, WAIT_US_MAX);
     int64_t bound = (int64_t)(BALANCE_COMMITS * wait_us);
+    /* A negative balance stops all waiting, so it could never recover without this credit. */
     int64_t retry_credit = (int64_t)(wait_us / RETRY_BATCHES);
     int64_t balance = batching->balance_us + gain_us(batching, now_us) + retry_credit;
     if (balance > bound)

@@ -1,20 +1,17 @@
 /* batching.h - decides whether the leader waits for more writes before it commits a batch to its
  * log.
  *
- * Many clients send their next write as soon as the last one is answered.  Suppose that a commit
- * starts whenever the log is idle.  Those clients then settle into two groups that take turns.
- * Each write waits first for the other group's commit, and then for its own.  The leader can merge
- * the groups by waiting briefly for the clients that it has just answered.
+ * Many clients send their next write as soon as the last one is answered.  If a commit started
+ * whenever the log is idle, those clients would settle into two groups that take turns.  Each write
+ * would wait first for the other group's commit, and then for its own.  The leader merges the
+ * groups by waiting briefly for the clients that it has just answered.
  *
- * If clients pause between writes, the wait is wasted.  So the leader keeps a balance: the time per
- * write that waiting has saved, minus the time that it has wasted.  The leader does not wait while
- * the balance is negative.  A wrong guess affects only latency.
+ * Example: a commit takes 4 ms.  A's write arrives at 0 ms, and B's at 1 ms.
+ *   - Without waiting, A is answered at 4 ms, and B at 8 ms.
+ *   - If the leader waits for B's write, both are answered at 5 ms.
  *
- * Example: a commit takes 4 ms, and the clients A and B were just answered.  A's next write
- * arrives, and the leader waits up to 4 ms for B's.
- *   - If B's write arrives after 1 ms, both writes share a commit.  B is spared 3 ms of waiting
- *     for A's commit to end.  Averaged over the two writes, the balance gains 1.5 ms.
- *   - If B's write does not arrive, the balance loses 4 ms. */
+ * If clients pause between writes, the wait is wasted.  If recent waits have wasted more time than
+ * they saved, the leader commits at once.  A wrong guess affects only latency. */
 #ifndef NODE_REQUESTS_BATCHING_H
 #define NODE_REQUESTS_BATCHING_H
 
@@ -33,6 +30,8 @@ struct batching {
     /* The start and the end of the current wait for more writes. `until_us` is 0 if no wait has
      * begun since the last batch. */
     uint64_t since_us, until_us;
+    /* The latency that waiting has saved, minus the latency that it has wasted.  The leader does
+     * not wait while the balance is negative. */
     int64_t balance_us;
 };
 
@@ -43,9 +42,8 @@ void batching_arrived(struct batching *batching, uint64_t in_flight);
  * when writes are ready and the log is idle.  If it returns true, call it again when another write
  * arrives, or at batching->until_us.  `commit_us` is how long a log commit usually takes. */
 bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_us);
-/* Records that a batch was proposed.  If the leader had waited for more writes, updates
- * batching->balance_us: adds the time that the wait saved, or subtracts the time that it wasted.
- * If the timer for `until_us` fired late, the extra delay counts as wasted too. */
+/* Call when a batch was proposed.  Records how much time the wait for this batch has saved or
+ * wasted, and starts the next batch. */
 void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
                        uint64_t now_us);
 

@@ -1,9 +1,9 @@
-/* expiry_backlog.c - collects the names of the keys that are due, and puts them into commands in
- * ascending order.
+/* expiry_backlog.c - sorts a large backlog of expired keys, and builds the COMMAND_EXPIRE entries
+ * that delete them.  Deleting keys in ascending order rewrites fewer pages on disk.
  *
- * Sorting a million names at once would block the event loop.  So each iteration of the loop sorts
- * only the names that it has read, into a *run*.  The commands then merge the runs: a tree orders
- * the runs by their next name. */
+ * Sorting a million keys at once would block the event loop, so this is a merge sort in small
+ * steps.  Each iteration of the loop reads some keys, and sorts them into a *run*.  The runs are
+ * merged later, while the commands are built. */
 #include "expiry_backlog.h"
 
 #include "../replication/lease_clock.h"
@@ -18,34 +18,40 @@
 #include <stdlib.h>
 
 enum {
-    /* Phase 1 ends when the names take --write-buffer divided by this number.  By default that is
-     * 32 MiB, enough for a million names of 30 bytes. */
+    /* The memory for sorting expired keys is limited to --write-buffer divided by this number.  For
+     * example, a buffer of 64 MiB allows 32 MiB, enough for a million keys of 30 bytes. */
     WRITE_BUFFER_DIVISOR = 2,
-    /* The processor time for sorting one name, or for merging it into a command, in units of about
-     * 50 ns.  Each BYTES_PER_WORK bytes of the name cost one more unit. */
-    WORK_NAME = 8,
+    /* The processor time for sorting one key, or for adding it to a COMMAND_EXPIRE, in units of
+     * about 50 ns.  Each BYTES_PER_WORK bytes of the key cost one more unit. */
+    WORK_KEY = 8,
     BYTES_PER_WORK = 64,
-    NAME_HEADER_SIZE = 2,
+    LENGTH_PREFIX_SIZE = 2,
 };
 
+/* A batch of expired keys in ascending order. */
 struct sorted_run {
     RB_ENTRY(sorted_run) link;
-    size_t at, size;       /* The names from `at` to `size` are in no command yet. */
-    unsigned char names[]; /* Each name follows its size, in NAME_HEADER_SIZE bytes. */
+    size_t next_offset; /* The offset in `keys` of the first key that is not consumed yet. */
+    size_t end_offset;
+    /* The keys, back to back.  Each has a length prefix of LENGTH_PREFIX_SIZE bytes. */
+    unsigned char keys[];
 };
 
-static struct slice next_name(const struct sorted_run *run)
+static struct slice next_key(const struct sorted_run *run)
 {
-    const unsigned char *header = run->names + run->at;
-    return slice_of(header + NAME_HEADER_SIZE, little_endian_get(header, NAME_HEADER_SIZE));
+    const unsigned char *header = run->keys + run->next_offset;
+    return slice_of(header + LENGTH_PREFIX_SIZE, little_endian_get(header, LENGTH_PREFIX_SIZE));
 }
 
-/* Two runs can have the same name, if a key was put again while its old lease was orphaned.  The
- * tree needs distinct elements, so the addresses decide between such runs. */
+/* Orders two sorted runs of keys by their next key, for a merge sort. */
 static int compare_runs(const struct sorted_run *a, const struct sorted_run *b)
 {
-    int order = slice_compare(next_name(a), next_name(b));
-    return order != 0 ? order : ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
+    int order = slice_compare(next_key(a), next_key(b));
+    if (order != 0)
+        return order;
+    /* A key that has expired twice can be in both runs.  RB_INSERT rejects equal elements, so break
+     * the tie by address. */
+    return ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
 }
 
 RB_GENERATE_PRIVATE(sorted_runs, sorted_run, link, compare_runs)
@@ -62,54 +68,59 @@ void expiry_backlog_clear(struct expiry_backlog *backlog)
     *backlog = (struct expiry_backlog){ 0 };
 }
 
-static void spend_on_names(struct node *node, size_t n, size_t bytes)
+static void spend_on_keys(struct node *node, size_t n, size_t bytes)
 {
-    node_spend(node, n * WORK_NAME + bytes / BYTES_PER_WORK);
+    node_spend(node, n * WORK_KEY + bytes / BYTES_PER_WORK);
 }
 
-/* ---- phase 1: collecting names */
+/* ---- collecting and sorting the expired keys */
 
-static int compare_names(const void *a, const void *b)
+static int compare_keys(const void *a, const void *b)
 {
     return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-/* Adds the keys of `page`, which has at most `n_max` items, to the backlog as a new run. */
+/* Sorts the keys of `page`, and adds them to the backlog as one sorted run.  `page` has at most
+ * `n_max` keys. */
 static void add_run(struct node *node, struct expiry_backlog *backlog, const struct kv_page *page,
                     size_t n_max)
 {
-    struct slice *names = memory_new_array(n_max, sizeof *names);
+    struct slice *keys = memory_new_array(n_max, sizeof *keys);
     struct kv_item item;
     size_t n = 0, bytes = 0;
     for (size_t at = 0; kv_page_next(page, &at, &item); n++) {
-        names[n] = item.key;
+        keys[n] = item.key;
         bytes += item.key.size;
     }
-    qsort(names, n, sizeof *names, compare_names);
-    size_t run_bytes = sizeof(struct sorted_run) + n * NAME_HEADER_SIZE + bytes;
+    qsort(keys, n, sizeof *keys, compare_keys);
+    size_t run_bytes = sizeof(struct sorted_run) + n * LENGTH_PREFIX_SIZE + bytes;
     struct sorted_run *run = memory_new(run_bytes);
     for (size_t i = 0; i < n; i++) {
-        little_endian_put(run->names + run->size, names[i].size, NAME_HEADER_SIZE);
-        slice_copy(run->names + run->size + NAME_HEADER_SIZE, names[i]);
-        run->size += NAME_HEADER_SIZE + names[i].size;
+        little_endian_put(run->keys + run->end_offset, keys[i].size, LENGTH_PREFIX_SIZE);
+        slice_copy(run->keys + run->end_offset + LENGTH_PREFIX_SIZE, keys[i]);
+        run->end_offset += LENGTH_PREFIX_SIZE + keys[i].size;
     }
-    free(names);
+    free(keys);
     RB_INSERT(sorted_runs, &backlog->runs, run);
     backlog->n_keys += n;
     backlog->key_bytes += bytes;
     backlog->memory_bytes += run_bytes;
-    spend_on_names(node, n, bytes);
+    spend_on_keys(node, n, bytes);
 }
 
 static void end_collecting(struct expiry_backlog *backlog)
 {
     backlog->has_collected = true;
+    /* Deleting in sorted order does not pay for so few keys.  Without the sorted list, the leader
+     * falls back to ordinary COMMAND_EXPIRE entries, which find the expired keys themselves. */
     if (backlog->n_keys < EXPIRY_SORTED_KEYS_MIN)
         free_runs(backlog);
-    /* Phase 3 gets about as many commands as the collected leases fill.  If a few leases remain,
-     * the next round collects them again. */
-    backlog->unnamed_commands_left = 1 + max_u64(backlog->cursor.n_leases / EXPIRE_KEYS_MAX,
-                                                 backlog->key_bytes / EXPIRE_BYTES_MAX);
+    /* The leader deletes the expired keys first, and their leases in a second pass.  Estimate how
+     * many COMMAND_EXPIRE entries the second pass needs.  Too few do no harm: the next search for
+     * expired leases finds the rest. */
+    uint64_t commands_for_count_limit = backlog->cursor.n_leases / EXPIRE_KEYS_MAX;
+    uint64_t commands_for_size_limit = backlog->key_bytes / EXPIRE_BYTES_MAX;
+    backlog->lease_commands_left = 1 + max_u64(commands_for_count_limit, commands_for_size_limit);
 }
 
 bool expiry_backlog_is_full(uint64_t memory_bytes, uint64_t write_buffer_bytes)
@@ -117,10 +128,10 @@ bool expiry_backlog_is_full(uint64_t memory_bytes, uint64_t write_buffer_bytes)
     return memory_bytes >= write_buffer_bytes / WRITE_BUFFER_DIVISOR;
 }
 
-static void collect_names(struct node *node, struct expiry_backlog *backlog)
+static void collect_keys(struct node *node, struct expiry_backlog *backlog)
 {
-    /* Reading gets half of the budget.  The rest is for sorting, and for the granted leases, which
-     * must go on expiring meanwhile. */
+    /* Spend only half of this loop iteration's processor time on reading expired keys.  The rest is
+     * for sorting them, and for the expiry of other leases in leases_run. */
     uint64_t allowed_work = node->work / 2, work = allowed_work;
     uint64_t n_before = backlog->cursor.n_leases;
     struct kv_page page = { 0 };
@@ -130,49 +141,49 @@ static void collect_names(struct node *node, struct expiry_backlog *backlog)
     if (page.size > 0)
         add_run(node, backlog, &page, backlog->cursor.n_leases - n_before);
     kv_page_clear(&page);
-    /* An error needs no report here.  Applying the commands reads the same rows, and reports the
-     * damaged state. */
+    /* An error needs no report here.  The next COMMAND_EXPIRE reads the same rows when it is
+     * applied, and reports the damage. */
     if (err != OK || backlog->cursor.has_ended ||
         expiry_backlog_is_full(backlog->memory_bytes, node->config.write_buffer_bytes))
         end_collecting(backlog);
 }
 
-/* ---- phases 2 and 3: the commands */
+/* ---- building the commands */
 
-static struct blob *encode_next_names(struct node *node, struct expiry_backlog *backlog)
+static struct blob *encode_next_keys(struct node *node, struct expiry_backlog *backlog)
 {
-    struct slice names[EXPIRE_KEYS_MAX];
-    /* `names` points into the runs, so a run that has ended is freed only after the encoding. */
-    struct sorted_run *ended[EXPIRE_KEYS_MAX];
-    size_t n = 0, n_ended = 0, bytes = 0;
+    struct slice keys[EXPIRE_KEYS_MAX];
+    /* `keys` points into the sorted runs, so exhausted runs are freed only after the encoding. */
+    struct sorted_run *exhausted[EXPIRE_KEYS_MAX];
+    size_t n = 0, n_exhausted = 0, bytes = 0;
     for (; !command_expire_is_full(n, bytes) && !RB_EMPTY(&backlog->runs); n++) {
         struct sorted_run *run = RB_MIN(sorted_runs, &backlog->runs);
         RB_REMOVE(sorted_runs, &backlog->runs, run);
-        names[n] = next_name(run);
-        bytes += names[n].size;
-        run->at += NAME_HEADER_SIZE + names[n].size;
-        if (run->at < run->size)
+        keys[n] = next_key(run);
+        bytes += keys[n].size;
+        run->next_offset += LENGTH_PREFIX_SIZE + keys[n].size;
+        if (run->next_offset < run->end_offset)
             RB_INSERT(sorted_runs, &backlog->runs, run);
         else
-            ended[n_ended++] = run;
+            exhausted[n_exhausted++] = run;
     }
-    struct blob *command = command_encode_expire_keys(names, n);
-    for (size_t i = 0; i < n_ended; i++)
-        free(ended[i]);
-    spend_on_names(node, n, bytes);
+    struct blob *command = command_encode_expire_keys(keys, n);
+    for (size_t i = 0; i < n_exhausted; i++)
+        free(exhausted[i]);
+    spend_on_keys(node, n, bytes);
     return command;
 }
 
 struct blob *expiry_backlog_next_command(struct node *node, struct expiry_backlog *backlog)
 {
     if (!backlog->has_collected) {
-        collect_names(node, backlog);
+        collect_keys(node, backlog);
         return NULL;
     }
     if (!RB_EMPTY(&backlog->runs))
-        return encode_next_names(node, backlog);
-    backlog->unnamed_commands_left--;
-    if (backlog->unnamed_commands_left == 0)
+        return encode_next_keys(node, backlog);
+    backlog->lease_commands_left--;
+    if (backlog->lease_commands_left == 0)
         expiry_backlog_clear(backlog);
     return command_encode_expire();
 }

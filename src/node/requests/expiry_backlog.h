@@ -1,20 +1,17 @@
-/* expiry_backlog.h - chooses the leader's next COMMAND_EXPIRE while more keys are due than one
+/* expiry_backlog.h - chooses the leader's next COMMAND_EXPIRE while more keys have expired than one
  * command can delete.
  *
- * A flush rewrites every page of the state's file in which a row has changed.  An expiring key has
- * rows in two kinds of table: the indexes of keys are sorted by name, and the tables of leases are
- * sorted roughly by age.  If the names are random, no order suits both kinds.  In the order of
- * deadlines, each key costs two whole pages of the indexes.
+ * A key with a time to live has two rows on disk: the key and its lease.  Keys are sorted by name,
+ * but leases roughly by age.  Deleting rows out of order is slow, because it rewrites many pages.
+ * So the leader deletes the keys and the leases in separate passes:
  *
- * So the leader works off a backlog in rounds of three phases:
+ *   1. It collects the expired keys, and sorts them in memory.
+ *   2. It proposes commands that list those keys in ascending order.  These commands delete the
+ *      keys, but leave their leases on disk.
+ *   3. It proposes commands without a list, which remove those leases in the order of deadlines.
  *
- *   1. It reads the names of the keys that are due, and sorts them in memory.
- *   2. It proposes commands that name those keys in ascending order.  These commands delete the
- *      keys, and leave the rows of the leases as they are.
- *   3. It proposes commands without names, which remove those leases in the order of deadlines.
- *
- * The names are only a suggestion, because applying a command checks each key's deadline.  So the
- * leader may forget a round at any time, and the next leader needs to know nothing about it. */
+ * Applying a command checks each key's deadline again.  So the leader may abandon these steps at
+ * any time, and the next leader needs to know nothing about them. */
 #ifndef NODE_REQUESTS_EXPIRY_BACKLOG_H
 #define NODE_REQUESTS_EXPIRY_BACKLOG_H
 
@@ -26,27 +23,32 @@
 #include <bsd/sys/tree.h>
 
 enum {
-    /* A round with fewer keys skips phase 2.  So few keys rarely share a page of a large index, and
-     * one or two flushes can rewrite all pages of a small index anyway. */
+    /* The smallest backlog that is deleted in key order.  In a smaller one, few keys share a disk
+     * page, so sorting would save few page writes. */
     EXPIRY_SORTED_KEYS_MIN = 8192,
 };
 
-/* A zeroed struct is valid, and begins a round.  The fields are private to expiry_backlog.c. */
+/* The leader's progress in deleting a backlog of expired keys.  Initialise it with zeros.  The
+ * fields are private to expiry_backlog.c. */
 struct expiry_backlog {
     struct due_cursor cursor;
-    bool has_collected; /* True once phase 1 has ended. */
+    bool has_collected; /* True once the expired keys are read into `runs`. */
     RB_HEAD(sorted_runs, sorted_run) runs;
-    uint64_t n_keys, key_bytes;     /* The number and size of the names that phase 1 has read. */
-    uint64_t memory_bytes;          /* The memory that phase 1 has allocated. */
-    uint64_t unnamed_commands_left; /* The number of commands that phase 3 still has to propose. */
+    uint64_t n_keys, key_bytes; /* The number and total size of the collected keys. */
+    uint64_t memory_bytes;      /* The memory that was allocated for `runs`. */
+    /* Deleting the collected keys leaves their leases on disk.  The leader will propose this many
+     * more commands to remove those leases. */
+    uint64_t lease_commands_left;
 };
 
-/* Returns the next command to propose, which the caller owns.  Returns NULL during phase 1, and
- * must then be called again in the next iteration of the event loop.  Spends from `node->work`. */
+/* Returns the next COMMAND_EXPIRE to propose.  The caller owns the command.  Returns NULL if the
+ * expired keys are not all collected yet: call again in the next iteration of the event loop.
+ *
+ * The processor time used is deducted from the budget `node->work`. */
 struct blob *expiry_backlog_next_command(struct node *node, struct expiry_backlog *backlog);
-/* Returns true if phase 1 must end, because its names take `memory_bytes`. */
+/* Returns true if collecting must stop, because the keys so far take `memory_bytes`. */
 bool expiry_backlog_is_full(uint64_t memory_bytes, uint64_t write_buffer_bytes);
-/* Frees the names, and forgets the current round. */
+/* Frees the collected keys, and resets `backlog` to its initial state. */
 void expiry_backlog_clear(struct expiry_backlog *backlog);
 
 #endif

@@ -49,9 +49,9 @@ static struct remote *remote_new(struct node *node, raft_id from, uint64_t reque
     struct remote *remote = memory_new(sizeof *remote);
     *remote = (struct remote){ .node = node, .from = from, .request = request };
     remote->op.type = type;
-    /* The leader's queues serve clients round-robin, by the key `op.client`.  Everything that this
-     * follower forwards shares one key.  Token ids are also used as keys, so invert the bits:
-     * follower 5 must not be mistaken for token 5. */
+    /* The leader serves clients round-robin, and treats each forwarding follower as one client.
+     * Other clients are identified by their token's id.  Invert the follower's id, so that follower
+     * 5 is not mistaken for token 5. */
     remote->op.client = ~(uint64_t)from;
     remote->op.done = done;
     remote->op.user = remote;
@@ -90,9 +90,9 @@ static void on_write_done(struct op *op)
     if (result != NULL)
         frame.forward_reply.result = blob_slice(result);
     peers_send(remote->node, remote->from, LANE_BULK, true, &frame);
-    /* The write may include gets whose values were left out of the result.  The follower reads
-     * those values from its own state, but can do so only after it has applied the write's log
-     * entry.  So if the leader is delaying entries for this follower, send them now. */
+    /* A transaction's result omits the data of large reads ("deferred" reads).  The follower reads
+     * that data from its own state, which requires applying the transaction first.  So send the
+     * follower the log entry without delay. */
     if (has_deferred_reads(op->write.result))
         pacing_flush(remote->node, remote->from);
     const struct node_host *host = &remote->node->host;
@@ -133,9 +133,8 @@ static void on_change_done(struct op *op)
     frame.change_reply.outcome = op->outcome;
     if (op->why != NULL)
         frame.change_reply.why = slice_text(op->why);
-    /* Do not send a `bootstrapping` configuration, because configuration_encode would fail an
-     * assertion on it.  Only a faulty peer can cause that case: `bootstrapping` marks a new
-     * cluster's initial configuration, which the first leader replaces as soon as it is elected. */
+    /* A new cluster's initial (`bootstrapping`) configuration cannot be encoded.  It should never
+     * get here, because the first leader replaces it as soon as it is elected. */
     if (op->change.configuration != NULL && !op->change.configuration->members.bootstrapping) {
         configuration = configuration_encode(op->change.configuration);
         frame.change_reply.configuration = blob_slice(configuration);

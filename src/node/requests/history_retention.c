@@ -33,10 +33,9 @@
 #include <inttypes.h>
 
 enum {
-    /* Old versions of keys are removed in batches, in two stages.  The leader normally proposes a
-     * compaction once it can drop 1/BATCH_DIVISOR of the history.  A compaction makes old versions
-     * unreadable, but leaves them on disk.  Each node normally deletes them once they make up
-     * 1/BATCH_DIVISOR of its state. */
+    /* Old versions of keys are normally removed in batches:
+     *   - The leader compacts once it can drop 1/BATCH_DIVISOR of the history.
+     *   - A node deletes the compacted versions once they fill 1/BATCH_DIVISOR of its state. */
     BATCH_DIVISOR = 8,
     CHECK_MS = 20,
     /* If writes still lack disk space CUT_INTERVAL_MS after a compaction, the leader compacts
@@ -51,15 +50,16 @@ enum {
      * KEEP_RECENT_MS.  It then waits this long for the nodes to free that space.  If space is still
      * short, the leader may compact the younger revisions too. */
     KEEP_RECENT_WAIT_MS = KEEP_RECENT_MS / 16,
-    /* When the deletion of old versions is not urgent, it gets only 1/RELAXED_SWEEP_DIVISOR of its
-     * full budget of processor time. */
+    /* A sweep deletes compacted versions of keys.  A sweep that is not urgent gets only
+     * 1/RELAXED_SWEEP_DIVISOR of the available processor time. */
     RELAXED_SWEEP_DIVISOR = 8,
     WARN_MS = 60 * 1000,
     /* After a lack of disk space has forced a compaction, the node's status mentions that
      * compaction for this long. */
     REPORT_EARLY_COMPACTION_MS = 10 * 60 * 1000,
     /* After a compaction, a node waits at least this long before it deletes the compacted versions.
-     * This gives a read that has just begun time to protect its revision with retention_hold. */
+     * During the wait, running reads can call retention_hold to keep the versions that they
+     * need. */
     SWEEP_DELAY_MIN_MS = 1000,
     /* If a compaction has left only a few old versions of keys to delete, the node waits for more
      * to accumulate.  The wait is this long, plus as much again for each full GiB of the state. */
@@ -73,23 +73,20 @@ enum {
 
 struct retention {
     /* The earliest times for the next check of the history's size, the next check of its age, and
-     * the next warning about an early compaction. */
+     * the next warning that a lack of disk space has forced a compaction. */
     uint64_t check_ms, age_check_ms, warn_ms;
-    /* After a lack of disk space has forced an early compaction, the node's status reports that
+    /* After a lack of disk space has forced a compaction, the node's status reports that
      * fact until this time. */
     uint64_t early_until_ms;
-    /* The time of the last compaction for lack of disk space that deliberately kept the newest
-     * KEEP_RECENT_MS of history, for watches and paged lists.  If space is still short
-     * KEEP_RECENT_WAIT_MS after this time, the leader compacts that recent history too. */
-    uint64_t kept_recent_ms;
+    /* The time at which the leader last compacted for lack of disk space, but kept the newest
+     * KEEP_RECENT_MS of history. */
+    uint64_t kept_recent_at_ms;
     /* How many bytes of history the leader last decided to drop for lack of disk space, and when.
      * `cut_bytes` is 0 while space is not short. */
     uint64_t cut_bytes, cut_ms;
     uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
-    /* The size in bytes beyond which the history may not grow, or 0 if there is no such cap.  The
-     * cap is only for a cluster of two data nodes and a witness.  If one data node's disk filled up
-     * there, new writes would have only one copy.  So limit_for_witness_cluster caps the history at
-     * its current size as soon as either data node runs short of space. */
+    /* A temporary cap on the history's size while a disk is filling up, or 0 if there is no cap.
+     * Set by limit_for_witness_cluster. */
     uint64_t cap_bytes;
     /* The oldest revision that reads in progress still need (see retention_hold).  Time is divided
      * into periods of HOLD_MS: oldest_held[0] is for the current period, and oldest_held[1] for the
@@ -146,27 +143,29 @@ static uint64_t age_limit(struct node *node, uint64_t now_ms)
     return wall_ms - age_ms;
 }
 
-/* Disk space is short, and the caller wants to compact at `revision`.  Returns the revision at
- * which to compact instead, which is at most `revision`.
- *
- * Paged lists and watchers still need the last few seconds of history.  So at first, the function
- * returns a revision that keeps the history of the last KEEP_RECENT_MS.  It gives up and returns
- * `revision` if there is no older history to drop, or if space is still short KEEP_RECENT_WAIT_MS
- * later. */
+/* Call when a lack of disk space makes the leader want to compact up to `revision`.  Returns the
+ * revision up to which it should really compact.  If possible, the last KEEP_RECENT_MS of history
+ * are kept, because paged lists and watches still need them. */
 static uint64_t keep_recent_history(struct node *node, uint64_t revision, uint64_t now_ms)
 {
     struct retention *retention = node->retention;
     uint64_t before_ms = saturating_sub(node->host.wall_ms(node->host.arg), KEEP_RECENT_MS);
-    uint64_t old = 0;
-    bool is_first_attempt = now_ms >= retention->kept_recent_ms + KEEP_RECENT_MS;
-    if (!is_first_attempt && now_ms >= retention->kept_recent_ms + KEEP_RECENT_WAIT_MS)
+    uint64_t recent_start_revision = 0;
+    bool is_first_attempt = now_ms >= retention->kept_recent_at_ms + KEEP_RECENT_MS;
+    bool has_waited_for_space = now_ms >= retention->kept_recent_at_ms + KEEP_RECENT_WAIT_MS;
+    /* If an earlier attempt kept the recent history and space is still short after the wait,
+     * compact the recent history too. */
+    if (!is_first_attempt && has_waited_for_space)
         return revision;
-    node_damaged(node, statemachine_find_compaction(node->sm, UINT64_MAX, before_ms, &old));
-    if (is_first_attempt && old <= statemachine_compacted(node->sm))
+    enum err err =
+        statemachine_find_compaction(node->sm, UINT64_MAX, before_ms, &recent_start_revision);
+    node_damaged(node, err);
+    /* If only recent history is left, compacting it is the only way to free space. */
+    if (is_first_attempt && recent_start_revision <= statemachine_compacted(node->sm))
         return revision;
-    if (is_first_attempt && old < revision)
-        retention->kept_recent_ms = now_ms;
-    return min_u64(old, revision);
+    if (is_first_attempt && recent_start_revision < revision)
+        retention->kept_recent_at_ms = now_ms;
+    return min_u64(recent_start_revision, revision);
 }
 
 /* Returns the size in bytes to which the history must shrink so that a waiting write finds disk
@@ -194,20 +193,19 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
     return retention->limit_bytes;
 }
 
-/* Returns the size in bytes to which the history (the old versions of keys) must be cut back now,
- * or UINT64_MAX for no cut.  `history` is its current size.
+/* Returns the size in bytes to which the history (the old versions of keys) must shrink now, or
+ * UINT64_MAX if there is no limit.  `history` is the current size.
  *
- * This matters only in a cluster of two data nodes and a witness (a voter without data).  A growing
- * history could fill one data node's disk.  The other would keep committing with the witness, and
- * new writes would have only one copy.
- *
- * So when either data node has less than `history` / 2 bytes free, remember the history's size in
- * `cap_bytes`.  Cut back to that size whenever the history has outgrown it by about
- * 1/BATCH_DIVISOR.  Do not cut further, because the lack of space may be brief. */
+ * Only a cluster of two data nodes and a witness (a voter without data) has this limit.  If the
+ * history filled one data node's disk, the other data node and the witness would still form a
+ * majority.  New writes would then be stored on only one disk. */
 static uint64_t limit_for_witness_cluster(struct node *node, uint64_t history)
 {
     uint64_t *cap = &node->retention->cap_bytes;
-    if (charge_limit_copies_free_bytes(node) >= history / 2)
+    uint64_t least_free_bytes = charge_limit_copies_free_bytes(node);
+    /* While a data node is short of space, cap the history at the size that it had when the
+     * shortage began.  Do not shrink it further, because the shortage may be brief. */
+    if (least_free_bytes >= history / 2)
         *cap = 0;
     else if (*cap == 0)
         *cap = history;
@@ -302,9 +300,10 @@ static void begin_sweep_if_due(struct node *node, uint64_t now_ms)
     uint64_t state_gib = 1 + (space->state.used_bytes >> 30);
     uint64_t delay_ms = is_worthwhile ? SWEEP_DELAY_MIN_MS : SWEEP_DELAY_MS * state_gib;
     retention->needs_space = free_bytes / 2 <= unswept;
-    /* Writes will soon be refused if so little space is free.  In that case, delete every compacted
-     * version now, even if a running read still needs it. */
-    if (free_bytes <= unswept / 2)
+    bool is_nearly_full = free_bytes <= unswept / 2;
+    /* A nearly full disk will soon refuse writes.  So delete every compacted version now, even if a
+     * running read still needs it. */
+    if (is_nearly_full)
         statemachine_begin_sweep(node->sm, UINT64_MAX);
     else if (node->demanded_sweep > statemachine_horizon(node->sm) && !cuts_off_a_read)
         statemachine_begin_sweep(node->sm, node->demanded_sweep);

@@ -60,30 +60,35 @@ static bool is_majority(const struct graph *graph, unsigned set)
     return raft_majority_bound(graph->raft, is_missing) == 0;
 }
 
-/* Returns true if the voters in the bit mask `alive` are certain to elect a leader, whichever of
- * them has the longest log.
- *
- * A data node that cannot reach a majority cannot win.  We cannot count on its vote either, because
- * it refuses to vote for a shorter log than its own.  So the loop removes such nodes from `alive`,
- * and repeats because a removal may cost another node its majority.  An election succeeds if a data
- * node remains.  A witness (a voter without data) cannot lead. */
+/* Returns true if the voters in the bit mask `alive` can elect a leader, no matter which of them
+ * has the longest log. */
 static bool can_elect(const struct graph *graph, unsigned alive)
 {
+    /* Remove from `alive` each node that cannot reach a majority.  One removal can cost another
+     * node its majority, so repeat until nothing changes. */
     for (unsigned before = 0; alive != before;) {
         before = alive;
-        for (uint32_t i = 0; i < graph->n; i++)
-            if (!contains(graph->witnesses, i) && !is_majority(graph, graph->reaches[i] & alive))
+        for (uint32_t i = 0; i < graph->n; i++) {
+            bool has_data = !contains(graph->witnesses, i);
+            /* A node that reaches no majority cannot win.  Do not count on its vote either: its log
+             * may be the longest, and it would then reject every candidate. */
+            if (has_data && !is_majority(graph, graph->reaches[i] & alive))
                 alive &= ~(1u << i);
+        }
     }
+    /* A witness votes, but has no data and cannot lead. */
     return (alive & ~graph->witnesses) != 0;
 }
 
-/* Returns true if the cluster would keep serving with only the voters in the bit mask `alive`.  If
- * `alive` includes the leader, any majority is enough, because the leader can reach every voter in
- * `alive`.  Otherwise the voters must be able to elect a new leader. */
+/* Returns true if the cluster would keep serving with only the voters in the bit mask `alive`.  The
+ * caller must pass only voters that the current leader can reach and considers healthy. */
 static bool serves(const struct graph *graph, unsigned alive)
 {
-    return alive & graph->leader ? is_majority(graph, alive) : can_elect(graph, alive);
+    bool has_lost_leader = (alive & graph->leader) == 0;
+    if (has_lost_leader)
+        return can_elect(graph, alive);
+    /* The leader can reach every voter in `alive`, so counting them is enough. */
+    return is_majority(graph, alive);
 }
 
 static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
@@ -105,24 +110,21 @@ static bool is_linked(const struct node *node, raft_id a, raft_id b)
 }
 
 /* Returns a bit mask of the voters that are healthy enough to count towards a majority, and sets
- * `is_weak` for the other voters.
- *
- * A voter with a full disk (HEALTH_FULL) cannot store new data.  It counts only if no majority is
- * in better health.  The cluster then serves only reads and deletes anyway, and a full disk allows
- * both.
- *
- * A voter whose log lags (HEALTH_BEHIND) never counts.  If another voter failed, writes would have
- * to wait for the lagging voter to catch up.  The lagging voter could not get the vote of a witness
- * (a voter without a log) either. */
+ * `is_weak` for the other voters.  A lagging voter (HEALTH_BEHIND) never counts, because writes
+ * would have to wait for it to catch up. */
 static unsigned find_healthy_voters(const struct node *node, struct leader_view *view)
 {
     const struct raft_members *members = raft_members(node->raft, NULL, NULL);
-    enum health worst =
-        health_of_majority(node, members) == HEALTH_FULL ? HEALTH_FULL : HEALTH_DEFRAGMENTING;
+    /* A voter that is merely slow or defragmenting its files still counts. */
+    enum health worst_accepted = HEALTH_DEFRAGMENTING;
+    /* A cluster that is out of disk space serves only reads and deletes.  A voter with a full disk
+     * can handle those, so it counts too. */
+    if (health_of_majority(node, members) == HEALTH_FULL)
+        worst_accepted = HEALTH_FULL;
     unsigned healthy = 0;
     for (uint32_t i = 0; i < view->n; i++) {
         bool votes = members->at[i].voter || members->at[i].old_voter;
-        view->members[i].is_weak = votes && view->members[i].health > worst;
+        view->members[i].is_weak = votes && view->members[i].health > worst_accepted;
         if (votes && !view->members[i].is_weak)
             healthy |= 1u << i;
     }

@@ -19,11 +19,7 @@
  *     because one of those entries may end the lease.
  *   - A leader may lose its leadership after it has queued the expiry of a lease, but before it
  *     has proposed that expiry.  It then drops the expiry, and does not propose it in a later
- *     term, because another leader may have renewed the lease in between.
- *
- * The state machine keeps these leases sorted by deadline (`due_ms`).  A deadline is valid only in
- * the term in which it was set.  Deadlines of earlier terms sort first, so a new leader recomputes
- * them all. */
+ *     term, because another leader may have renewed the lease in between. */
 #include "leases.h"
 
 #include "../modes.h"
@@ -136,10 +132,13 @@ static enum err renew(struct node *node, const struct command *command, struct k
     bool ends = lease != NULL && lease->ending == node->term;
     if (lease == NULL)
         return check_per_key_lease(node, command, result);
-    /* A keepalive cannot renew a lease once the leader has proposed to end it.  Nor can it renew a
-     * placeholder (`info.single`), which an import or a restore creates for keys whose real lease
-     * is unknown. */
-    if (!command->readonly && (ends || lease->info.single))
+    /* A lease cannot be renewed once the leader has proposed to end it. */
+    if (!command->readonly && ends)
+        return ERR_NO_LEASE;
+    /* An import or a restore creates a placeholder lease for a key whose real lease is unknown.  A
+     * placeholder cannot be renewed. */
+    bool is_placeholder = lease->info.single;
+    if (!command->readonly && is_placeholder)
         return ERR_NO_LEASE;
     if (!command->readonly) {
         enum err err = statemachine_authorize_lease(node->sm, lease->info.id, command->as,
@@ -189,17 +188,12 @@ static void answer_keepalive(struct node *node, struct op *op, struct kv_result 
     node->complete(node, op);
 }
 
-/* A keepalive whose answer waits until a COMMAND_RENEW_LEASE is applied.  Most keepalives need no
- * log entry, but two kinds do:
- *   - Every keepalive for a lease that a put with a time to live has created (`is_per_key`).  The
- *     deadline of such a lease is replicated, so only a log entry can move it.
- *   - For any other lease, the first keepalive in each term.  The entry tells later leaders that
- *     the lease may have been renewed in this term. */
+/* A keepalive whose answer waits until its log entry, a COMMAND_RENEW_LEASE, is applied. */
 struct logged_keepalive {
     struct node *node;
     struct op *op;
     uint64_t id;
-    bool is_per_key;
+    bool is_per_key; /* True if the lease belongs to one key that was put with a time to live. */
 };
 
 static void on_renewal_logged(struct op *logged)
@@ -208,37 +202,41 @@ static void on_renewal_logged(struct op *logged)
     struct node *node = waiting.node;
     free(logged->user);
     if (logged->err == OK && waiting.is_per_key) {
-        /* The reply reports the lease's time to live.  Read that value now, because a KV_TOUCH may
-         * have changed it while the renewal was waiting to be applied. */
+        /* The reply includes the lease's time to live.  Read it again, because another write may
+         * have changed it while the keepalive's log entry was pending. */
         const struct command query = { .lease.id = waiting.id, .readonly = true };
         struct kv_result renewed = { 0 };
         waiting.op->err = check_per_key_lease(node, &query, &renewed);
         answer_keepalive(node, waiting.op, &renewed);
     } else if (!waiting.is_per_key && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
         submit_keepalive(node, waiting.op);
+    } else if (waiting.is_per_key) {
+        /* After an error such as a timeout, the entry may still renew the lease.  `outcome` tells
+         * the client whether that is possible. */
+        waiting.op->outcome = logged->outcome;
+        node_complete(node, waiting.op, logged->err);
     } else {
-        /* A per-key lease (from a put with a time to live) is renewed by the log entry itself.  If
-         * that entry may still be applied, the outcome of the keepalive is unknown too. */
-        if (waiting.is_per_key)
-            waiting.op->outcome = logged->outcome;
         node_complete(node, waiting.op, logged->err);
     }
     internal_op_done(logged);
 }
 
-/* Proposes a log entry that records the keepalive `op` for the lease `id`, and returns true.  `op`
- * continues once that entry is applied.
- *
- * A lease that a client has created needs only one such entry per term.  If it already has one, the
- * function does nothing and returns false.  A lease from a put with a time to live needs an entry
- * for every keepalive. */
+/* Returns false if the keepalive `op` for the lease `id` needs no log entry.  Otherwise proposes
+ * the entry, and returns true.  The caller must then not answer `op`: on_renewal_logged sees to
+ * that. */
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
     const struct lease *granted = statemachine_lease(node->sm, id);
-    if (granted != NULL && granted->renewal == node->term)
+    /* A put with a time to live creates a per-key lease.  Its deadline is replicated, so every
+     * keepalive needs an entry. */
+    bool is_per_key = granted == NULL;
+    /* Any other lease is renewed in the leader's memory.  Only its first keepalive in each term is
+     * logged, which makes the next leader restart the lease's full time to live.  `renewal` is the
+     * term of the last logged keepalive. */
+    if (!is_per_key && granted->renewal == node->term)
         return false;
     struct logged_keepalive *waiting = memory_new(sizeof *waiting);
-    *waiting = (struct logged_keepalive){ node, op, id, granted == NULL };
+    *waiting = (struct logged_keepalive){ node, op, id, is_per_key };
     writes_submit_own(node, command_encode_renew_lease(id), op->deadline_ms, on_renewal_logged,
                       waiting);
     return true;
@@ -289,10 +287,10 @@ struct expiry {
     uint64_t since_ms;  /* When this node began to apply `entry`. */
     uint64_t resume_ms; /* No lease expires before this time. */
 
-    /* The last term in which this node, as the leader, found no lease counting down on the lease
-     * clock (lease_clock.h).  Until that happens in the current term, leases from earlier terms may
-     * be running out, and idle_deadline makes the leader log the time more often. */
-    raft_term no_countdown_term;
+    /* The last term in which this node, as the leader, saw no lease counting down on the replicated
+     * lease clock.  While the current term differs, a countdown that began under an earlier leader
+     * may still be running. */
+    raft_term no_inherited_leases_term;
     /* The earliest time at which the leader may propose the next COMMAND_EXPIRE.  It is UINT64_MAX
      * while the previous COMMAND_EXPIRE is still in progress. */
     uint64_t next_command_ms;
@@ -341,8 +339,10 @@ static void propose_expiry(struct node *node, struct lease *lease, uint64_t now_
     writes_submit_own(node, command_encode_expiry(&info), now_ms + node_retry_ms(node), NULL, NULL);
 }
 
+/* Returns the time at which the leader must next check `lease`.  0 means immediately. */
 static uint64_t next_check_ms(const struct node *node, const struct lease *lease)
 {
+    /* A deadline that was set in an earlier term is invalid, and must be recomputed. */
     return lease->term == node->term ? lease->due_ms : 0;
 }
 
@@ -354,40 +354,44 @@ static uint64_t next_check_ms(const struct node *node, const struct lease *lease
  * idle for long while a lease is counting down. */
 
 enum {
-    /* The pause between two COMMAND_EXPIRE entries, unless expired keys are left over from the
-     * first.  All keys that expire during the pause share one entry.  Without the pause, each write
-     * with a time to live could cost a second log entry for its expiry. */
+    /* The pause between COMMAND_EXPIRE entries, unless there is a backlog.  Keys that expire during
+     * the pause share one entry, instead of costing one entry each. */
     COMMAND_INTERVAL_MIN_MS = 20,
-    /* Only log entries record the passing of time for leases.  So while a lease is counting down,
-     * the leader adds an entry if the log has been idle for too long.  The limit is
-     * shortest_countdown_ms() / IDLE_TTL_DIVISOR, but at least IDLE_MIN_MS.  With that minimum, a
-     * client that renews its key every second keeps the log busy enough, and no entries are
-     * added. */
+    /* The clock by which leases expire advances only with log entries.  So after a pause without
+     * writes, the leader appends an entry just to advance that clock.  The pause is the time that
+     * the next lease had left at the last entry, divided by this number: 10 s for a lease with 80 s
+     * left. */
     IDLE_TTL_DIVISOR = 8,
+    /* The leader normally waits at least this long after the last log entry before it appends one
+     * just to advance the lease clock.  A client that writes every second thus causes no extra
+     * entries. */
     IDLE_MIN_MS = 2000,
-    /* Time counts against leases only once a log entry records it.  If every leader were replaced
-     * before its first such entry, leases would never expire.  So while leases from earlier terms
-     * are counting down, a new leader lets the log stay idle for at most 1/IDLE_TERM_DIVISOR of the
-     * time that it has led: for example, 50 ms after leading for 1 s. */
+    /* A new leader advances the lease clock more often, even below IDLE_MIN_MS, in case it fails
+     * soon.  It pauses between entries for at most its time in office divided by this number.  For
+     * example, after leading for 1 s it pauses for 50 ms. */
     IDLE_TERM_DIVISOR = 20,
 };
 
-/* Returns the shorter of these two times, or UINT64_MAX if neither exists:
- *   - the time left until the next key that was put with a time to live may expire;
- *   - the shortest time to live among the leases that, according to the log, have had no
- *     keepalive since a known time (LEASE_SILENT). */
+/* Estimates how long it is from the last applied log entry until the next lease expires.  Considers
+ * only leases whose countdown the next leader would continue rather than restart.  Returns
+ * UINT64_MAX if there are none. */
 static uint64_t shortest_countdown_ms(const struct node *node)
 {
     uint64_t next_ms = statemachine_next_key_expiry(node->sm);
     uint64_t key_expiry_ms = next_ms != UINT64_MAX
                                  ? saturating_sub(next_ms, statemachine_lease_clock(node->sm))
                                  : UINT64_MAX;
-    return min_u64(key_expiry_ms, statemachine_silent_ttl_ms(node->sm));
+    /* Of the leases that clients keep alive, only those without a keepalive in this term keep their
+     * countdown under the next leader.  Use their shortest time to live as the estimate. */
+    uint64_t unrenewed_ttl_ms = statemachine_silent_ttl_ms(node->sm);
+    return min_u64(key_expiry_ms, unrenewed_ttl_ms);
 }
 
-/* Returns the time by which the leader must append an entry just to record how much time has
- * passed.  Without such entries, a change of leader could lose that time, and leases would end
- * late.  Returns UINT64_MAX if no such entry is needed. */
+/* Returns the time by which the leader must append a log entry, or UINT64_MAX if no entry is
+ * needed.
+ *
+ * Leases expire by a clock that only log entries advance.  If the leader failed long after its last
+ * entry, that clock could miss the whole gap, and leases would expire late. */
 static uint64_t idle_deadline(const struct node *node)
 {
     uint64_t countdown_ms = shortest_countdown_ms(node);
@@ -395,7 +399,11 @@ static uint64_t idle_deadline(const struct node *node)
     uint64_t idle_ms = max_u64(countdown_ms / IDLE_TTL_DIVISOR, IDLE_MIN_MS);
     if (countdown_ms == UINT64_MAX)
         return UINT64_MAX;
-    if (node->expiry->no_countdown_term != node->term)
+    bool may_have_inherited_leases = node->expiry->no_inherited_leases_term != node->term;
+    /* Suppose that each leader fails within `idle_ms`, before it appends the entry that advances
+     * the lease clock.  The leases would then pass from leader to leader and never expire.  So
+     * shorten `idle_ms` early in the term. */
+    if (may_have_inherited_leases)
         idle_ms = min_u64(idle_ms, (last_entry_ms - node->led_since_ms) / IDLE_TERM_DIVISOR);
     return last_entry_ms + max_u64(idle_ms, COMMAND_INTERVAL_MIN_MS);
 }
@@ -420,8 +428,9 @@ static void on_expire_done(struct op *op)
 {
     struct node *node = op->user;
     struct expiry *expiry = node->expiry;
-    /* A command can time out behind a slow flush.  The round of the backlog then goes on, because a
-     * new round would read all names again, and would name the keys that are already gone. */
+    /* A failed command, such as one that timed out, leaves `has_backlog` unchanged.  Clearing the
+     * flag would make leases_run free the sorted list of expired keys, which is expensive to
+     * rebuild. */
     if (op->err == OK)
         expiry->has_backlog =
             statemachine_next_key_expiry(node->sm) <= statemachine_lease_clock(node->sm);
@@ -436,7 +445,7 @@ static void on_expire_done(struct op *op)
 static void propose_command_if_due(struct node *node, uint64_t now_ms)
 {
     if (shortest_countdown_ms(node) == UINT64_MAX)
-        node->expiry->no_countdown_term = node->term;
+        node->expiry->no_inherited_leases_term = node->term;
     if (now_ms < command_deadline(node))
         return;
     /* first_key_deadline may be too early, because it is not updated when a key is deleted or

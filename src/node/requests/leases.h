@@ -24,7 +24,7 @@ void leases_take_keepalives(struct node *node);
  * arrived. Returns false, and does nothing, if `op` is another kind of request. */
 bool leases_confirmed(struct node *node, struct op *op);
 
-/* On the leader, proposes the end of each lease and each key that has expired. */
+/* On the leader, finds the expired leases and keys, and proposes log entries that remove them. */
 void leases_run(struct node *node);
 /* Returns the time at which leases_run next has something to do, or UINT64_MAX if there are no
  * leases or this node does not lead. */

@@ -36,7 +36,8 @@ enum {
     LARGE_VALUE = 64 * 1024,
     WORK_NEXT_LEASE = 2,
     WORK_READ_LEASE = 16,
-    KEY_BYTES_PER_WORK = 64, /* Looking up a long key costs one more unit for this many bytes. */
+    /* Looking up a key costs an extra key.size / KEY_BYTES_PER_WORK units of processor time. */
+    KEY_BYTES_PER_WORK = 64,
     PAST_LOOKUPS_WORK_MAX = WORK_PER_ITERATION / 4,
     /* If a get needs a disk page that is not cached, the page is fetched in the background and the
      * get is retried.  The page may be evicted again before the retry.  After this many attempts,
@@ -60,11 +61,9 @@ static void set_seen(struct read_point *read, struct moment moment)
     read->seen_time_ms = moment.time_ms;
 }
 
-/* Returns true if a read may look up a past revision now.
- *
- * Reads that are served on arrival pass NULL as `work`.  Together they may spend
- * PAST_LOOKUPS_WORK_MAX of processor time on such lookups in each iteration of the event loop.
- * This limit does not apply to a queued read, which has a separate budget in `*work`. */
+/* Returns true if a read may spend processor time on looking up a past revision now.  `work` is the
+ * read's own time budget, or NULL if the read has none.  Reads without a budget share
+ * PAST_LOOKUPS_WORK_MAX in each iteration of the event loop. */
 static bool may_look_up_past(const struct node *node, const uint64_t *work)
 {
     return work != NULL || node->past_lookups_work < PAST_LOOKUPS_WORK_MAX;
@@ -73,8 +72,8 @@ static bool may_look_up_past(const struct node *node, const uint64_t *work)
 /* Subtracts the processor time that a read has spent on looking up a past revision from the read's
  * budget, `*work`.  `work_before` is the value of statemachine_rows_work before the lookup.
  *
- * A read that is served on arrival has no budget, and passes NULL.  Its time counts against a limit
- * that all such reads share in each iteration of the event loop. */
+ * `work` is NULL if the read has no budget of its own.  The time then counts against a limit that
+ * all such reads share in each iteration of the event loop. */
 static void account_past_lookup(struct node *node, uint64_t *work, uint64_t work_before)
 {
     uint64_t spent = statemachine_rows_work(node->sm) - work_before;
@@ -86,13 +85,12 @@ static void account_past_lookup(struct node *node, uint64_t *work, uint64_t work
     node->work_done += spent;
 }
 
-/* Converts `read->at`, a point in the past such as a time, to a revision, and stores it in
- * `read->seen_revision`.
+/* Finds the revision that `read->at` refers to, for example the one that was current at 12:00, and
+ * stores it in `read->seen_revision`.
  *
- * A queued read pays for the lookup from its own budget of processor time, `*work`.  A read that is
- * served on arrival passes NULL, and all such reads share one budget per iteration of the event
- * loop.  If the shared budget is used up, the function does nothing and returns false.  The caller
- * must then queue the read. */
+ * `work` is the read's own budget of processor time, or NULL to use the budget that reads share.
+ * Returns false, and does nothing, if the shared budget is used up.  The caller must then queue the
+ * read for later. */
 static bool resolve(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     struct moment moment;
@@ -146,11 +144,12 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
     if (reads_past)
         account_past_lookup(node, work, work_before);
     if (*err == ERR_OVERLOADED) {
-        /* The get needs a page that is not cached, and the store is fetching it from disk.  The get
-         * will start over later, and choose its revision anew.  Forget the revision chosen for this
-         * attempt, or the node would keep the key versions of that revision during the wait. */
+        /* The get needs a page that the store is still fetching from disk, so the get will start
+         * over later. */
         blob_unref(get->buffer);
         get->buffer = NULL;
+        /* The node keeps old versions of keys for each read that has chosen a revision.  Avoid that
+         * cost during the wait: the next attempt chooses a revision anew. */
         op->read.view.revision = 0;
         op->read.awaited_pages = node->state->pages_requested;
         op->read.page_waits++;
@@ -263,9 +262,8 @@ static bool run_program(struct node *node, struct op *op, uint64_t *work, enum e
 
 /* ---- roles, tokens and leases */
 
-/* Reads a lease and a page of its keys.  The lease may have keys that the client is not allowed to
- * read.  The keys are known only once the page has been read, so the client's permissions are
- * checked at the end. */
+/* Reads a lease and a page of its keys.  Fails with ERR_FORBIDDEN if the page contains a key that
+ * the client is not allowed to read. */
 static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err *err)
 {
     struct lease_get_op *get = &op->lease;
@@ -281,6 +279,7 @@ static bool get_lease(struct node *node, struct op *op, uint64_t *work, enum err
     *err = statemachine_lease_keys(node->sm, get->id,
                                    get->after != NULL ? blob_slice(get->after) : slice_of(NULL, 0),
                                    &get->keys, work);
+    /* Only now are the page's keys known, so check the client's permission to read them. */
     if (*err == OK && get->keys.complete)
         *err = access_check(node, op);
     return *err != OK || get->keys.complete;
@@ -293,30 +292,28 @@ static bool reads_all_keys(struct node *node, const struct op *op)
            auth_allows_prefix(&identity.rights, ACCESS_READ, slice_of("", 0));
 }
 
-/* Returns OK if the client with `token` may see the lease in a list, or else ERR_FORBIDDEN.  Token
- * 0 sees every lease.
- *
- * Access to a lease depends on the permissions for its keys.  So nothing protects a lease without
- * keys: anyone who knows the lease's id can use or end it.  Such a lease is therefore shown only to
- * its creator. */
+/* Returns OK if the client with `token` may see the lease in a list, or else ERR_FORBIDDEN.
+ * `token` is 0 for an unrestricted client. */
 static enum err authorize_listing(struct node *node, const struct lease *lease, uint64_t token,
                                   uint64_t *work)
 {
-    if (token == 0 || lease->info.owner == token)
+    bool is_unrestricted = token == 0;
+    if (is_unrestricted || lease->info.owner == token)
         return OK;
+    /* A lease is protected only by the permissions on its keys.  If it has no keys, anyone who
+     * learns its id can use or end it.  So show an empty lease only to its owner. */
     if (lease->n_keys == 0)
         return ERR_FORBIDDEN;
     return statemachine_authorize_lease(node->sm, lease->info.id, token, ACCESS_READ, work);
 }
 
-/* Reads one page of leases, without pausing.  The page ends early once it has used WORK_SLICE of
- * processor time.  The time used is subtracted from the caller's budget `*share` afterwards.
- * `*share` is not used as the limit, because it is small on a busy node, and pages would then be
- * short. */
-static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum err *err)
+/* Reads one page of leases.  Reduces `*budget` by the processor time that this takes. */
+static void list_leases(struct node *node, struct op *op, uint64_t *budget, enum err *err)
 {
     struct lease_list_op *page = &op->leases;
     uint64_t token = reads_all_keys(node, op) ? 0 : token_of(op);
+    /* Limit the page to a fixed amount of processor time.  `*budget` would be a poor limit: it is
+     * small on a busy node, so pages would be short. */
     uint64_t work = WORK_SLICE;
     const struct lease *lease;
     page->at = memory_new_array(page->limit, sizeof *page->at);
@@ -333,8 +330,7 @@ static bool list_leases(struct node *node, struct op *op, uint64_t *share, enum 
             page->at[page->n++] = (struct lease_entry){ lease->info, lease->n_keys };
         *err = access == ERR_FORBIDDEN ? OK : access;
     }
-    *share = saturating_sub(*share, WORK_SLICE - work);
-    return true;
+    *budget = saturating_sub(*budget, WORK_SLICE - work);
 }
 
 /* ---- dispatching by the type of the request */
@@ -356,7 +352,9 @@ bool query_state(struct node *node, struct op *op, uint64_t *work, enum err *err
     case OP_LEASE_GET:
         return get_lease(node, op, work, err);
     case OP_LEASE_LIST:
-        return work != NULL && list_leases(node, op, work, err);
+        if (work != NULL)
+            list_leases(node, op, work, err);
+        return work != NULL;
     case OP_ENTRIES:
         if (work != NULL)
             *err = backup_entries_read(node, &op->entries, work);

@@ -12,7 +12,7 @@
  *   asking     waits for the next round to begin
  *   rounds     waits for the read index
  *   applying   waits until the read index is applied
- *   behind     waits for a future revision, or for compacted versions to be deleted
+ *   behind     waits for a revision that the client has asked for, or for a compaction to finish
  *   cold       waits for pages from the disk
  *   large      is too large to serve at once, and is served in several steps */
 #include "reads.h"
@@ -46,17 +46,15 @@ enum {
     /* If a follower's request for a read index was refused or did not reach the leader, the
      * follower waits this long before it asks again. */
     RETRY_MS = 20,
-    /* An unfinished read keeps its partial result in memory.  Once that result is larger than this,
-     * the read moves ahead in its client's queue, so that it finishes and frees the memory soon. */
+    /* An unfinished read keeps its partial result in memory.  A result above this size counts as
+     * large, and its read gets priority so that the memory is freed soon. */
     RESULT_BYTES_MAX = 64 * 1024,
-    /* Large reads are served round-robin, a slice at a time, and each keeps its partial result in
-     * memory until it ends.  To bound that memory, at most this many queued reads may have results
-     * above RESULT_BYTES_MAX.  Any further such read runs ahead of all others until it ends. */
+    /* The most reads with large partial results that may wait in the queue.  To bound memory, a
+     * read that would exceed this limit does not wait, but runs until it ends. */
     LARGE_RESULTS_MAX = 4,
-    /* A large read is served in several slices.  This is the fixed overhead of one slice, on top of
-     * the time for reading the state.  It is processor time, in units of about 50 ns
-     * (node->work). */
-    WORK_PER_READ = 2048,
+    /* A large read runs in several turns.  Each turn is charged this overhead on top of the reading
+     * itself, in units of about 50 ns of processor time. */
+    WORK_TURN_OVERHEAD = 2048,
     /* While more than REVISION_WAITS_MAX reads wait for a future revision, a periodic check fails
      * the oldest ones with ERR_OVERLOADED.  One check fails at most this many. */
     EVICTIONS_PER_TICK = 16,
@@ -82,8 +80,8 @@ struct reads {
      *   - This node has deleted from disk the history compacted up to op->read.min_swept_revision.
      */
     struct op_list behind;
-    /* These reads wait for disk pages that are being fetched in the background. The list is sorted
-     * by op->read.awaited_pages. */
+    /* These reads wait for disk pages that are being fetched in the background.  They are listed in
+     * the order in which their pages will arrive. */
     struct op_list cold;
     uint32_t n_behind;
     /* The number of requests in the stage READ_AUTH_RECHECK, whichever list they are in.  These
@@ -184,33 +182,32 @@ static void stop_revision_wait(struct node *node, struct op *op)
     node->reads->n_behind--;
 }
 
-/* Returns the last log index whose effects the read `op` can see.
- *
- * An entry that deletes many keys is applied over several iterations of the event loop.  A read of
- * keys need not wait for the end: it treats the keys that are still to be deleted as already gone.
- * Reads of leases or of the history, and requests that prepare a backup or a digest, need the entry
- * fully applied. */
+/* Returns the last log index whose effects the read `op` can see. */
 static raft_index visible_index(const struct node *node, const struct op *op)
 {
-    bool needs_all = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST ||
-                     op->type == OP_HISTORY || op->type == OP_ENTRIES ||
-                     (op->need.areas & AREA_BACKUP) != 0;
-    return needs_all ? statemachine_applied(node->sm) : statemachine_readable_index(node->sm);
+    bool reads_leases = op->type == OP_LEASE_GET || op->type == OP_LEASE_LIST;
+    bool is_for_backup_or_digest = op->type == OP_ENTRIES || (op->need.areas & AREA_BACKUP) != 0;
+    if (reads_leases || op->type == OP_HISTORY || is_for_backup_or_digest)
+        return statemachine_applied(node->sm);
+    /* A large delete is applied in several steps, but its keys already appear deleted before the
+     * last step.  So this index can be ahead of the applied index. */
+    return statemachine_readable_index(node->sm);
+}
+
+static bool is_midway_through_delete(const struct node *node)
+{
+    return statemachine_readable_index(node->sm) > statemachine_applied(node->sm);
 }
 
 /* A large log entry is applied in steps, and reads may run between the steps.  Returns true if the
- * read `op` must wait until the current entry is fully applied.
- *
- * During a large delete, a get already sees all the keys as deleted, but the history does not list
- * all the deletions yet.  A read of the history waits then, or it would be older than an earlier
- * get.
- *
- * A read of a lease waits during any unfinished entry.  Leases have no older versions to read from,
- * so the read would see a half-applied entry. */
+ * read `op` must wait until the current entry is fully applied. */
 static bool waits_for_unfinished_entry(const struct node *node, const struct op *op)
 {
+    /* Midway through a large delete, all its keys already appear deleted to a get.  The history
+     * lists only the deletions carried out so far, so it would contradict that get. */
     if (op->type == OP_HISTORY)
-        return statemachine_readable_index(node->sm) > statemachine_applied(node->sm);
+        return is_midway_through_delete(node);
+    /* Leases have no older versions to read from, so the read would see a half-applied entry. */
     return op->type == OP_LEASE_GET && statemachine_is_applying(node->sm);
 }
 
@@ -220,20 +217,15 @@ static bool has_large_result(const struct op *op)
 }
 
 /* Queues a read that needs more processor time.  Clients are served round-robin, and so are the
- * reads of each client.
- *
- * A waiting read keeps its partial result in memory.  If all reads advanced evenly, many would hold
- * large results at once.  So a read whose result is already large moves ahead, to finish and free
- * its memory sooner:
- *   - Normally it goes second in its client's queue, and so alternates with just one other read.
- *   - If more than LARGE_RESULTS_MAX reads have large results, it goes before the reads of all
- *     clients. */
+ * reads of each client. */
 static void queue_large(struct node *node, struct op *op)
 {
     struct reads *r = node->reads;
     enum fair_place place = FAIR_LAST;
     if (fair_queue_is_empty(&r->large) && op->read.stage != READ_LARGE)
         node_wake(node);
+    /* If all reads advanced evenly, many would hold large partial results at once.  So a read whose
+     * result is already large jumps the queue, to finish and free its memory sooner. */
     if (has_large_result(op)) {
         r->n_large_results++;
         place = r->n_large_results > LARGE_RESULTS_MAX ? FAIR_NEXT : FAIR_SECOND;
@@ -313,7 +305,7 @@ void reads_run_large(struct node *node)
             done(node, op, ERR_OVERLOADED, 0);
         else
             serve(node, op);
-        node_spend(node, WORK_PER_READ);
+        node_spend(node, WORK_TURN_OVERHEAD);
     }
 }
 

@@ -56,8 +56,8 @@ void reads_new_leader(struct node *node);
  * request is repeated after a short delay. */
 void reads_peer_lost(struct node *node, raft_id peer);
 
-/* Advances node->fresh_ms, using the Raft core's latest heartbeats.  This node is known to have
- * applied every write that was committed before the time node->fresh_ms. */
+/* Updates node->fresh_ms from raft_freshness.  node->fresh_ms is the latest time at which this
+ * node's state is known to have been up to date. */
 void reads_update_freshness(struct node *node);
 
 #endif

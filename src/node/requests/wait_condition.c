@@ -7,17 +7,18 @@
 #include <holdfast/checksum.h>
 #include <holdfast/command_header.h>
 #include <holdfast/err.h>
-#include <holdfast/limits.h>
 #include <holdfast/panic.h>
 
 /* ---- how the operations of a batch affect its pops */
 
-/* Returns true if `op` may name a key that begins with `prefix`.  For SCOPE_RANGE it always returns
- * true, without looking at the bounds.  That is good enough, because only a hostile peer would put
- * a range into a write that waits for a condition (?wait=). */
+/* Returns false only if `op` certainly touches no key that begins with `prefix`. */
 static bool may_overlap(const struct kv_op *op, struct slice prefix)
 {
-    return op->scope == SCOPE_RANGE || slice_has_prefix(op->key, prefix) ||
+    /* The API rejects key ranges in a batch with ?wait=.  Should one get here anyway, true is the
+     * safe answer. */
+    if (op->scope == SCOPE_RANGE)
+        return true;
+    return slice_has_prefix(op->key, prefix) ||
            (op->scope == SCOPE_PREFIX && slice_has_prefix(prefix, op->key));
 }
 
@@ -38,46 +39,45 @@ static bool may_supply(const struct kv_op *earlier, const struct kv_op *pop)
     return kv_op_writes(earlier) && may_overlap(earlier, pop->key);
 }
 
-/* Returns a dry-run pop that tests whether the pop `ops[index]` would find a job, without taking
- * one.  If two earlier pops of the batch use the same queue, for example, the test asks for three
- * jobs.
+/* Returns a dry-run pop that tests whether the pop `ops[index]` would find a job (a key in its
+ * queue), without taking one.
  *
- * Sets *depends_on_write if the batch writes to the queue or its claims before this pop, other than
- * by popping.  The test alone then cannot tell whether the batch is ready. */
+ * Sets *depends_on_write if an earlier set, append or delete in `ops` can change what the pop
+ * finds. */
 static struct kv_op test_for_pop(const struct kv_op *ops, uint32_t index, bool *depends_on_write)
 {
     const struct kv_op *pop = &ops[index];
-    uint64_t n_jobs = 1;
-    bool is_supplied = false;
+    uint64_t n_jobs = 1; /* One for this pop, plus one for each earlier pop from the same queue. */
+    bool batch_may_supply_job = false;
     for (const struct kv_op *earlier = ops; earlier < pop; earlier++) {
         if (may_supply(earlier, pop))
-            is_supplied = true;
+            batch_may_supply_job = true;
         if (earlier->type == KV_POP)
             n_jobs += slice_equal(earlier->key, pop->key) && slice_equal(earlier->to, pop->to);
         else if (kv_op_writes(earlier) &&
                  (may_overlap(earlier, pop->key) || overlaps_claims_of(earlier, pop)))
             *depends_on_write = true;
     }
-    /* The test holds if the queue has at least `number` jobs.  But an earlier operation of the
-     * batch may supply the job (`is_supplied`), and a read cannot foresee that.  In that case ask
-     * for 0 jobs, so that the test always holds, and applying the batch decides. */
+    /* The batch "put jobs/1, then pop from jobs/" succeeds even if the queue is empty now.  For
+     * such a batch, the test must require no existing jobs. */
+    uint64_t min_jobs = batch_may_supply_job ? 0 : n_jobs;
     return (struct kv_op){ .type = KV_POP,
                            .scope = SCOPE_PREFIX,
                            .key = pop->key,
                            .to = pop->to,
                            .dry_run = true,
-                           .number = is_supplied ? 0 : n_jobs };
+                           .number = min_jobs };
 }
 
 /* ---- conditions */
 
 struct wait_condition wait_condition_of(const struct command *command, struct slice encoded)
 {
-    static struct kv_op tests[WAITING_OPS_MAX + 1];
+    static struct kv_op tests[CONDITION_OPS_MAX];
     enum kv_op_type awaited = program_awaited_type(command->ops, command->n);
     bool depends_on_write = false;
     uint32_t n = 0;
-    ASSERT(command->n <= WAITING_OPS_MAX + 1);
+    ASSERT(command->n <= CONDITION_OPS_MAX);
     for (uint32_t i = 0; i < command->n; i++) {
         if (command->ops[i].type != awaited)
             continue;
@@ -126,19 +126,16 @@ static struct wake_range range_of(const struct kv_op *op, bool on_put, bool on_d
                                 .bytes = bytes };
 }
 
-/* Returns the keys to watch while a write waits for `guard` to become true, and whether puts or
- * deletes of those keys should wake the write.
- *
- * A guard such as "count < 3" can become true only through a delete, and "count > 3" only through a
- * put.  So a client that waits for a semaphore is not woken each time a holder puts its key
- * again. */
+/* Returns the key range in which a change can make the comparison `guard` true. */
 static struct wake_range range_of_guard(const struct kv_op *guard)
 {
     bool counts = guard->aspect == ASPECT_COUNT;
     bool needs_fewer =
         counts && (guard->relation == RELATION_LT || guard->relation == RELATION_LTE);
     bool needs_more = counts && (guard->relation == RELATION_GT || guard->relation == RELATION_GTE);
-    struct wake_range range = range_of(guard, !needs_fewer, !needs_more);
+    bool on_put = !needs_fewer;   /* A put cannot make "count < 3" true. */
+    bool on_delete = !needs_more; /* A delete cannot make "count > 3" true. */
+    struct wake_range range = range_of(guard, on_put, on_delete);
     range.relation = guard->relation;
     range.operand = (int64_t)guard->number;
     return range;
@@ -149,54 +146,75 @@ bool wait_condition_accepts_count(const struct wake_range *range, int64_t count)
     return kv_relation_holds(range->relation, (count > range->operand) - (count < range->operand));
 }
 
-/* Returns the range of keys in which a delete can make a job of the queue `jobs` available again.
+/* Returns the key range that holds the claims on the jobs under the prefix `jobs`.
  *
- * A pop marks a job as taken by creating a "claim" key: the prefix `to`, followed by the job's key.
- * For example, the job "mail/1" may have the claim "taken/mail/1".  The range is then
- * "taken/mail/".  Watching all of "taken/" would also wake the waiters for the claims of other
- * queues. */
-static struct wake_range range_of_claims(struct slice to, struct slice jobs)
+ * A claim is a key that marks a job as taken, so deleting it frees the job.  Its name is
+ * `claim_prefix` followed by the job's key: the job "mail/1" may have the claim "taken/mail/1".
+ * The range is then "taken/mail/". */
+static struct wake_range range_of_claims(struct slice claim_prefix, struct slice jobs)
 {
     unsigned char buf[KEY_SIZE_MAX];
-    jobs.size = min_u64(jobs.size, KEY_SIZE_MAX - to.size);
-    slice_copy(slice_copy(buf, to), jobs);
+    jobs.size = min_u64(jobs.size, KEY_SIZE_MAX - claim_prefix.size);
+    slice_copy(slice_copy(buf, claim_prefix), jobs);
     const struct kv_op claims = { .scope = SCOPE_PREFIX,
-                                  .key = slice_of(buf, to.size + jobs.size) };
+                                  .key = slice_of(buf, claim_prefix.size + jobs.size) };
     return range_of(&claims, false, true);
+}
+
+/* Returns the key range to watch for new jobs, on behalf of `pop`.  A pop takes the first key (a
+ * job) under a prefix.  `pops` is the array of all pops in the same request, and `pop` points into
+ * it. */
+static struct wake_range range_of_new_jobs(const struct kv_op *pops, const struct kv_op *pop)
+{
+    /* Suppose that a request pops from "jobs/" and then from "jobs/mail/", and only "jobs/mail/1"
+     * exists.  The first pop takes that key, so the second fails.  After a put of "jobs/a", both
+     * succeed.  So watch the wider prefix "jobs/". */
+    const struct kv_op *widest = pop;
+    for (const struct kv_op *earlier = pops; earlier < pop; earlier++)
+        if (slice_has_prefix(widest->key, earlier->key))
+            widest = earlier;
+    return range_of(widest, true, false);
+}
+
+/* `pop` has found no job to take from its queue.  Fills `out` with the key ranges to watch until a
+ * job becomes available, and returns their number.  `pops` is the array of all pops in the same
+ * request, and `pop` points into it. */
+static uint32_t ranges_of_pop(const struct kv_op *pops, const struct kv_op *pop,
+                              struct wake_range out[WAKE_RANGES_MAX])
+{
+    out[0] = range_of_new_jobs(pops, pop);
+    struct slice claim_prefix = pop->to;
+    if (claim_prefix.size == 0)
+        return 1;
+
+    /* A job is taken while the key `claim_prefix` + job (its claim) exists.  Deleting the claim
+     * makes the job available again, so watch the claims too. */
+    struct slice job_prefix = out[0].lower;
+    /* test_for_pop sets `number` to 0 if an earlier operation of the request may provide the
+     * job. */
+    bool batch_may_supply_job = pop->number == 0;
+    /* That operation could be a pop from `claim_prefix` itself, which deletes the first claim.  Any
+     * claim can be the first, so watch the claims of all jobs, not only those of this queue. */
+    if (batch_may_supply_job)
+        job_prefix = slice_of(NULL, 0);
+    out[1] = range_of_claims(claim_prefix, job_prefix);
+    return 2;
 }
 
 uint32_t wait_condition_ranges(const struct wait_condition *condition, uint32_t failed_op,
                                struct wake_range out[WAKE_RANGES_MAX])
 {
-    /* The query has no more operations than the write from which it was made. */
-    static struct kv_op tests[WAITING_OPS_MAX + 1];
+    static struct kv_op tests[CONDITION_OPS_MAX];
     struct command query;
-    /* `failed_op` may come from a faulty leader. */
-    if (command_decode(blob_slice(condition->query), tests, &query) != OK || failed_op >= query.n)
+    if (command_decode(blob_slice(condition->query), tests, &query) != OK)
+        return 0;
+    /* On a follower, `failed_op` can come from the leader's reply, so check its bounds. */
+    if (failed_op >= query.n)
         return 0;
     const struct kv_op *failed = &tests[failed_op];
     if (failed->type == KV_GUARD) {
         out[0] = range_of_guard(failed);
         return 1;
     }
-    /* Watch for new keys under the failed pop's prefix, or under a shorter prefix that an earlier
-     * pop uses.  For example, a batch pops from "a" and then from "ab", and the only key is "ab1".
-     * The first pop takes "ab1", so the second fails.  A new key "aa1" would satisfy the first pop,
-     * and leave "ab1" for the second. */
-    const struct kv_op *widest = failed;
-    for (const struct kv_op *earlier = tests; earlier < failed; earlier++)
-        if (slice_has_prefix(widest->key, earlier->key))
-            widest = earlier;
-    out[0] = range_of(widest, true, false);
-    if (failed->to.size == 0)
-        return 1;
-    /* This pop skips the jobs that are claimed, that is, marked as taken by a key under `to`.  So
-     * deleting a claim can make the pop succeed.  Normally only the claims on the jobs under
-     * `widest->key` matter.
-     *
-     * If `number` is 0, an earlier operation of the same batch may free a job by deleting a claim
-     * (test_for_pop).  Which claim it deletes can depend on the claims of other queues, so watch
-     * all claims under `to`. */
-    out[1] = range_of_claims(failed->to, failed->number > 0 ? widest->key : slice_of(NULL, 0));
-    return 2;
+    return ranges_of_pop(tests, failed, out);
 }

@@ -1,67 +1,74 @@
-/* wait_condition.h - a write with ?wait= waits until it is *ready*: until its guards hold, or each
- * of its pops finds a job.  These functions build the *condition* that tests for readiness.  They
+/* wait_condition.h - builds the *condition* that a write with ?wait= waits for.  These functions
  * read no state.
  *
- * A condition is a read-only program with the flag `must_be_ready` (command_program.h).  So a node
- * can test the condition against its own state, without a log entry:
+ * Two kinds of write can wait:
+ *   - A transaction waits until its comparisons (KV_GUARD) are true.
+ *   - A batch waits until each KV_POP finds a key to take from its queue, which is a key prefix.
  *
- *   the write                                         its condition
- *   if count(slots/) < 3, then append to slots/       if count(slots/) < 3
- *   pop jobs/ to claims/, with the lease 7            jobs/ has 1 job without a claim in claims/
- *   pop jobs/, put x, pop jobs/                       jobs/ has 1 job, and jobs/ has 2 jobs
+ * The condition is a read-only program with the flag `must_be_ready` (command_program.h), so a node
+ * can test it locally, without a log entry.  For example:
  *
- * The condition has one operation for each guard or pop of the write, in the same order.  So after
- * ERR_NOT_READY, `failed_op` has the same meaning for the write and for its condition.
+ *   the write                                      its condition
+ *   if count(slots/) < 3, then append to slots/    count(slots/) < 3
+ *   put x, then pop from jobs/                     jobs/ has at least 1 key
  *
- * If the condition fails, the write is certainly not ready.  If the condition holds, the write may
- * still turn out not to be ready.  For example, the write may itself delete the job that its pop
- * was to take. */
+ * If the condition is false, the write cannot succeed yet.  If it is true, the write may still have
+ * to wait: for example, the write may itself delete the key that it was to pop. */
 #ifndef NODE_REQUESTS_WAIT_CONDITION_H
 #define NODE_REQUESTS_WAIT_CONDITION_H
 
 #include <holdfast/blob.h>
 #include <holdfast/command.h>
 #include <holdfast/command_program.h>
+#include <holdfast/limits.h>
 #include <holdfast/slice.h>
 
+/* A client may send WAITING_OPS_MAX operations in a request with ?wait=.  Encoding a transaction
+ * adds one more, which jumps over its "else" branch. */
+enum { CONDITION_OPS_MAX = WAITING_OPS_MAX + 1 };
+
 struct wait_condition {
-    struct blob *query; /* The encoded read-only program, which needs no permissions. */
-    /* A checksum of the write, or usually 0.  It keeps two conditions from comparing equal when
-     * their writes can succeed in different states.
-     *
-     * For example, "delete jobs/a, pop jobs/" and "delete jobs/b, pop jobs/" have the same `query`.
-     * But if jobs/a is the only job, only the second write finds a job to pop.  So the checksum is
-     * set whenever a set, an append or a delete can change what a later pop of the same write
-     * finds. */
+    /* An encoded read-only command that tests whether the waiting write could succeed now.  It runs
+     * without a permission check. */
+    struct blob *query;
+    /* Writes with equal conditions share a wait queue, so they must become ready together.  But
+     * "delete jobs/1, then pop from jobs/" has the same `query` as a plain pop, and may need one
+     * more job.  So a write that changes its own queue stores its checksum here, to make its
+     * condition distinct.  Other writes store 0. */
     uint64_t write_checksum;
 };
 
-/* Returns the condition that the write `command` waits for.  `encoded` is the same command in
- * encoded form.  The command may have at most WAITING_OPS_MAX operations, plus one KV_SKIP.  The
- * caller must release the field `query` of the returned struct. */
+/* Returns the condition that the write `command` waits for.  `command` must have at most
+ * CONDITION_OPS_MAX operations.  `encoded` is the same command in encoded form.  The caller must
+ * call blob_unref on the returned `query`. */
 struct wait_condition wait_condition_of(const struct command *command, struct slice encoded);
-/* Returns a negative number, 0 or a positive number, as memcmp does.  0 means that the two writes
- * wait for the same thing: whenever one is ready to be applied, so is the other. */
+/* Orders two conditions, as memcmp does.  Writes whose conditions are equal always become ready at
+ * the same time. */
 int wait_condition_compare(const struct wait_condition *a, const struct wait_condition *b);
 
 /* A range of keys in which a change can make a condition hold. */
 struct wake_range {
     /* The range has the keys with lower <= key < upper.  An empty `upper` means no upper bound. */
     struct slice lower, upper;
-    bool on_put, on_delete; /* The kinds of change that matter. */
-    struct blob *bytes;     /* Owns the bytes of both bounds.  The caller must release it. */
-    /* If the failed operation is a guard, these two fields are its comparison. */
+    bool on_put;        /* True if a put in the range can make the condition hold. */
+    bool on_delete;     /* True if a delete in the range can make the condition hold. */
+    struct blob *bytes; /* Owns the bytes of both bounds.  The caller must release it. */
+    /* The comparison that the write waits for, such as "< 3".  Set only if the range was made from
+     * a KV_GUARD. */
     enum kv_relation relation;
     int64_t operand;
 };
 enum { WAKE_RANGES_MAX = 2 };
 
-/* Call when the operation `failed_op` of the condition does not hold.  Fills `out` with the ranges
- * in which a key must change before that operation can hold, and returns their number. */
+/* Fills `out` with the key ranges to watch while `condition` is false, and returns their number.
+ *
+ * A condition is a list of tests, and `failed_op` is the index of the test that failed.  Take the
+ * index from an ERR_NOT_READY result.  That result may come from `condition->query` or from the
+ * waiting write. */
 uint32_t wait_condition_ranges(const struct wait_condition *condition, uint32_t failed_op,
                                struct wake_range out[WAKE_RANGES_MAX]);
-/* For the range of a guard on the number of keys, returns whether `count` keys satisfy the guard.
- */
+/* Returns true if `count` satisfies the comparison in `range`.  `range` must have been made from a
+ * comparison of a key count, such as "count(slots/) < 3". */
 bool wait_condition_accepts_count(const struct wake_range *range, int64_t count);
 
 #endif

@@ -1,9 +1,8 @@
-/* wait_monitor.c - tests the condition that a write waits for (?wait=), such as "the queue has a
- * job", and watches for the changes that can make it true.
+/* wait_monitor.c - a client can ask that its write wait for a condition, such as "the queue has a
+ * job".  This file tests the condition, and watches for the changes that can make it true.
  *
- * The monitor submits ordinary reads and watches to this node, as a client would.  So it needs no
- * code of its own to limit processor time, or to deal with compactions, snapshots and a state that
- * lags behind the leader's.  reads.c and watches.c do all that. */
+ * The monitor submits ordinary reads and watches to this node, as a client would.  So reads.c and
+ * watches.c take care of limits on processor time, compactions, snapshots and replication lag. */
 #include "wait_monitor.h"
 
 #include "reads.h"
@@ -15,17 +14,15 @@
 #include <holdfast/limits.h>
 #include <holdfast/statemachine.h>
 
-/* The timeouts for testing a condition against this node's state.  If a test times out, the node
- * assumes that the condition holds, and submits a waiting write.  The condition is checked again
- * when that write is applied.
- *
- * LAGGING_TEST_TIMEOUT_MS is for a test that must first wait for this node to catch up.  It is
- * short, so that a lagging node does not hold up the write.
- *
- * TEST_TIMEOUT_MS is for all other tests, which wait only for processor time.  It is as long as a
- * request may wait.  If it were short, a node that is busy with slow conditions would submit their
- * writes, and all nodes would then have to evaluate those conditions. */
-enum { LAGGING_TEST_TIMEOUT_MS = 5000, TEST_TIMEOUT_MS = WATCH_WAIT_MAX_MS };
+enum {
+    /* How long a lagging node may take to catch up and evaluate a write's wait condition.  After
+     * that, the node submits the write without knowing whether the condition holds. */
+    LAGGING_CONDITION_TIMEOUT_MS = 5000,
+    /* How long an up-to-date node may take to test whether a waiting write can succeed.  After
+     * that, the node submits the write untested, and every node must run the slow test when it
+     * applies the write.  So the limit is generous. */
+    CONDITION_TIMEOUT_MS = WATCH_WAIT_MAX_MS,
+};
 
 static void change_state(struct wait_monitor *monitor, enum monitor_state state)
 {
@@ -35,12 +32,8 @@ static void change_state(struct wait_monitor *monitor, enum monitor_state state)
 
 /* ---- watching */
 
-/* Takes note of `change`, and returns true if the condition may hold after it.
- *
- * Counting a large range again after each change would keep the node busy.  So the monitor updates
- * the count from the changes, and asks for a test only when that count satisfies the guard.  A
- * count that was cut off above the guard's operand is too low.  That can only cause a test too
- * early. */
+/* Returns true if the condition may hold after `change`.  If the condition compares a key count,
+ * also updates monitor->count, which is cheaper than counting the keys again. */
 static bool note_change(struct monitor_watch *watch, const struct kv_change *change)
 {
     struct wait_monitor *monitor = watch->monitor;
@@ -50,6 +43,9 @@ static bool note_change(struct monitor_watch *watch, const struct kv_change *cha
         monitor->count--;
     else if (change->item.version == 1)
         monitor->count++;
+    /* For the condition "count < 3", the initial count stops at 4 even if there are 10 keys.
+     * `count` then drops below 3 too early, never too late.  That only causes a needless new test
+     * of the condition. */
     return wait_condition_accepts_count(&watch->range, monitor->count);
 }
 
@@ -72,14 +68,15 @@ static void on_watched(struct op *op)
 {
     struct monitor_watch *watch = op->user;
     struct wait_monitor *monitor = watch->monitor;
-    /* After ERR_COMPACTED the changes are lost, and any of them may have been relevant. */
-    bool may_hold = op->err == ERR_COMPACTED || has_relevant_change(watch);
+    /* ERR_COMPACTED means that the watch has missed changes.  Any of them may have made the
+     * condition true. */
+    bool condition_may_hold = op->err == ERR_COMPACTED || has_relevant_change(watch);
     watch->is_pending = false;
     op_clear_result(op);
     if (monitor->state != MONITOR_WATCHING)
         return;
     monitor->err = op->err;
-    if (may_hold)
+    if (condition_may_hold)
         change_state(monitor, MONITOR_UNKNOWN);
     else if (op->err != OK)
         change_state(monitor, MONITOR_FAILED);
@@ -108,8 +105,8 @@ void wait_monitor_watch(struct wait_monitor *monitor)
         struct monitor_watch *watch = &monitor->watches[i];
         watch->monitor = monitor;
         watch->range = ranges[i];
-        /* A node that is cut off from the cluster sees no changes.  With `needs_leader`, the
-         * waiting clients get an error, and can ask another node. */
+        /* A node that is cut off from the cluster sees no changes.  `needs_leader` fails the watch
+         * after several seconds without a leader, so that the clients can try another node. */
         watch->cursor = (struct watch_cursor){ .lower = ranges[i].lower,
                                                .upper = ranges[i].upper,
                                                .next = kv_view_at(monitor->revision),
@@ -157,23 +154,23 @@ static void on_tested(struct op *op)
 void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint64_t client)
 {
     struct node *node = monitor->node;
-    /* If this node has not reached `min_revision` yet, run the test as a linearizable read.  That
-     * makes the leader send a heartbeat at once.  Otherwise a follower might not learn of the
-     * missing commit until the next regular heartbeat. */
     bool lags = statemachine_revision(node->sm) < min_revision;
-    uint64_t timeout_ms = lags ? LAGGING_TEST_TIMEOUT_MS : TEST_TIMEOUT_MS;
+    uint64_t timeout_ms = lags ? LAGGING_CONDITION_TIMEOUT_MS : CONDITION_TIMEOUT_MS;
+    /* If this node lags, use a linearizable read.  The leader then sends its commit index at once,
+     * so this node need not wait for the next heartbeat to catch up. */
+    enum consistency consistency = lags ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE;
     stop_watching(monitor);
     monitor->state = MONITOR_TESTING;
-    monitor->test =
-        (struct op){ .type = OP_WRITE,
-                     .deadline_ms = node_now(node) + timeout_ms,
-                     .client = client,
-                     .credential.kind = CREDENTIAL_NODE,
-                     .read = { .consistency = lags ? CONSISTENCY_LINEARIZABLE : CONSISTENCY_STALE,
-                               .max_stale_ms = UINT64_MAX },
-                     .write.command = blob_ref(monitor->condition.query),
-                     .done = on_tested,
-                     .user = monitor };
+    /* The test is a read-only transaction.  Every transaction is an OP_WRITE, even one that is
+     * served as a read. */
+    monitor->test = (struct op){ .type = OP_WRITE,
+                                 .deadline_ms = node_now(node) + timeout_ms,
+                                 .client = client,
+                                 .credential.kind = CREDENTIAL_NODE,
+                                 .read = { .consistency = consistency, .max_stale_ms = UINT64_MAX },
+                                 .write.command = blob_ref(monitor->condition.query),
+                                 .done = on_tested,
+                                 .user = monitor };
     reads_submit(node, &monitor->test);
 }
 

@@ -37,12 +37,13 @@ enum monitor_state {
 };
 
 struct wait_monitor {
-    /* The owner sets the following fields, and zeroes the others. */
+    /* The code that creates the monitor (its owner) zeroes the struct, and then sets `node`,
+     * `condition` and `on_change`. */
     struct node *node;
     struct wait_condition condition; /* wait_monitor_fini releases the condition. */
-    /* Called when `state` has changed, because a read has finished testing the condition or a watch
-     * on its keys has ended.  The code that completed the read or the watch is still running.  So
-     * the callback must only record the change, and leave the real work for later. */
+    /* Called when the monitor changes `state` by itself.  The call comes from inside the completion
+     * of a read or a watch.  So the callback must only record the change, and leave the real work
+     * for later. */
     void (*on_change)(struct wait_monitor *monitor);
 
     /* The owner may read the following fields. */
@@ -55,10 +56,11 @@ struct wait_monitor {
 
     /* The remaining fields are private to wait_monitor.c. */
     struct op test;
-    /* If the failed operation is a guard on the number of keys in a range, `has_count` is normally
-     * set.  `count` then begins as command_result.failed_count, and follows each key that is
-     * created or deleted in the range. */
+    /* True if `count` is valid.  Only a condition such as "count(slots/) < 3" can have a count. */
     bool has_count;
+    /* The number of keys in the condition's range, such as "slots/".  Evaluating the condition sets
+     * the number.  Each created or deleted key then adjusts it, so the range need not be counted
+     * again. */
     int64_t count;
     struct monitor_watch {
         struct wait_monitor *monitor;
@@ -69,18 +71,22 @@ struct wait_monitor {
     } watches[WAKE_RANGES_MAX];
 };
 
-/* Starts a read that tests whether `monitor->condition` holds.  The read first waits until this
- * node has applied `min_revision`.  Large reads are scheduled round-robin by client, and this read
- * is queued under the id `client`.  Call in any state except MONITOR_TESTING. */
+/* Starts a read that tests whether `monitor->condition` holds, at `min_revision` or later.  The
+ * read counts as a request of `client` for fair scheduling.  Call in any state except
+ * MONITOR_TESTING. */
 void wait_monitor_test(struct wait_monitor *monitor, uint64_t min_revision, uint64_t client);
-/* Makes the test end soon, usually in MONITOR_UNKNOWN.  Call in MONITOR_TESTING. */
+/* Cancels the read that wait_monitor_test started.  The monitor soon enters MONITOR_UNKNOWN, or
+ * MONITOR_NOT_READY if the read still finishes and finds the condition false.  Call in
+ * MONITOR_TESTING. */
 void wait_monitor_cancel_test(struct wait_monitor *monitor);
 /* Begins to watch for a change after monitor->revision.  Call in MONITOR_NOT_READY. */
 void wait_monitor_watch(struct wait_monitor *monitor);
-/* Goes from MONITOR_READY back to MONITOR_UNKNOWN.  Call before submitting the waiting writes.
- * They may make the condition false again, for example by taking the last job from a queue. */
+/* Goes from MONITOR_READY back to MONITOR_UNKNOWN.  Call before submitting a write that has waited
+ * for the condition.  That write may make the condition false again, for example by taking the last
+ * job from a queue. */
 void wait_monitor_forget(struct wait_monitor *monitor);
-/* Enters MONITOR_NOT_READY, because an attempt has ended with ERR_NOT_READY and this `result`. */
+/* Enters MONITOR_NOT_READY.  Call when a write that waited for the condition was submitted, but
+ * found the condition false (ERR_NOT_READY).  `result` is the result of that write. */
 void wait_monitor_set_not_ready(struct wait_monitor *monitor, const struct command_result *result);
 /* Ends the watches, and frees what the monitor owns.  Call in any state except MONITOR_TESTING. */
 void wait_monitor_fini(struct wait_monitor *monitor);

@@ -1,18 +1,12 @@
 /* waiters.c - queues the writes that wait for a condition, and decides when to submit each of them.
  *
- * Writes with the same condition form a *line*.  When the condition holds, the line submits its
- * first writes.  Each submission is an *attempt*, because the condition may be false again when the
- * write is applied.
+ * Writes with the same condition share a *wait queue*.  When the condition holds, the first write
+ * is submitted.  This is only an *attempt*: if the condition is false again when the write is
+ * applied, the write goes on waiting.
  *
- * A line makes its attempts in *rounds*.  A round ends when all its attempts have ended.  The first
- * round has one attempt.  If the condition still holds afterwards, the next round has two attempts
- * for each one that found the condition true: 1, 2, 4, and so on.  So one new job in a queue wakes
- * only one waiter, but a thousand waiters at a barrier are released with ten commits, and a busy
- * queue gets the benefit of group commit.  A round's attempts enter the log in the order of the
- * line.
- *
- * Other modules call the callbacks in this file while they iterate over their own lists.  So the
- * callbacks submit nothing and free no line.  They leave that to waiters_run. */
+ * While the condition keeps holding, the writes are submitted in *rounds*: first 1 write, then 2,
+ * then 4, and so on.  A round begins when the previous one has ended.  So few attempts are wasted
+ * if only one write can succeed, yet a thousand writes need only ten rounds if all can. */
 #include "waiters.h"
 
 #include "access.h"
@@ -40,33 +34,36 @@
 #include <stdlib.h>
 
 enum {
-    /* The interval between checks of all waiting writes.  A check finds the writes that were
-     * cancelled, that have lost their permissions, or that were meanwhile applied through another
-     * node.  The interval grows by 1 ms for every SCANNED_PER_MS waiting writes, to limit the
-     * checks' share of the processor time. */
+    /* The interval between scans of all waiting writes.  A scan finds the writes that need not wait
+     * any longer, for example because they were cancelled or have lost their permissions. */
     SCAN_MS = 200,
+    /* The interval grows by 1 ms for every SCANNED_PER_MS waiting writes, to limit the scans' share
+     * of the processor time. */
     SCANNED_PER_MS = 64,
-    /* A waiting write counts against the limit on watches, not against the limits on writes.  So if
-     * all waiters woke up and submitted their writes at once, they could overflow the write queues.
-     * These constants limit the number and the total size of the writes that waiters have in
-     * flight. */
-    ATTEMPTS_MAX = PROPOSALS_MAX / 16,
-    ATTEMPTS_BYTES_MAX = PROPOSALS_BYTES_MAX / 16,
+    /* Limits on the number and total size of the waiting writes that are submitted at the same
+     * time.  Far more writes may wait than the node's write queues can hold, and all of them may
+     * wake at once. */
+    IN_FLIGHT_MAX = PROPOSALS_MAX / 16,
+    IN_FLIGHT_BYTES_MAX = PROPOSALS_BYTES_MAX / 16,
 
     /* The following are estimates of processor time, in the units of node->work (about 50 ns). */
-    WORK_SCAN = 16,      /* Checks one waiter, without decoding its command. */
-    WORK_STEP = 256,     /* Submits or completes one request. */
-    WORK_PER_OP = 32,    /* Decodes one operation, checks its permissions, and encodes its test. */
-    BYTES_PER_WORK = 64, /* One unit copies this many bytes of a command. */
-    COMPARED_PER_WORK = 1024, /* One unit compares this many bytes of keys. */
+    WORK_SCAN = 16,   /* The cost of checking one waiter, without decoding its command. */
+    WORK_STEP = 256,  /* The cost of submitting or completing one request. */
+    WORK_PER_OP = 32, /* The cost of decoding and examining one operation of a command. */
+    /* Copying n bytes costs n / BYTES_COPIED_PER_WORK units of processor time. */
+    BYTES_COPIED_PER_WORK = 64,
+    /* Comparing n bytes of keys costs n / BYTES_COMPARED_PER_WORK units of processor time. */
+    BYTES_COMPARED_PER_WORK = 1024,
 };
 
 enum waiter_state {
-    WAITER_ARRIVED, /* The waiter is in the list `arrived`. */
-    WAITER_WAITING, /* The waiter is in a line, and in the tree `by_time`. */
-    /* The waiter's command has been passed to writes_submit or reads_submit, and has not completed
-     * yet.  If the waiter is in a line (a queue of waiters with the same condition), it keeps its
-     * place there, in case it has to wait again. */
+    /* The write has not been sorted into a wait queue yet.  It is in the list `arrived`. */
+    WAITER_ARRIVED,
+    /* The write waits for its condition or its timeout.  It is in the wait queue for that
+     * condition, and in the tree `by_time`. */
+    WAITER_WAITING,
+    /* The write is being executed.  If it was in a wait queue, it stays there, so that it keeps its
+     * position if it has to wait again. */
     WAITER_ATTEMPTING,
 };
 
@@ -74,73 +71,80 @@ struct waiter {
     struct node *node;
     struct op *op;
     /* The submitter's original op->done and op->user, which are restored when the request ends.
-     * Until then, op->done is on_attempt_done and op->user is this waiter.  That lets this file
-     * retry a write that was not ready, without the submitter seeing the failure. */
+     * Until then, on_attempt_done intercepts each completion.  So a write that finds its condition
+     * false can wait again, without the submitter seeing a failure. */
     void (*done)(struct op *op);
     void *user;
     enum waiter_state state;
-    struct line *line;
-    TAILQ_ENTRY(waiter) link; /* Links the waiter into `arrived`, or into its line. */
+    struct wait_queue *queue;
+    /* Links the waiter into waiters.arrived while it is WAITER_ARRIVED, and later into
+     * queue->waiters. */
+    TAILQ_ENTRY(waiter) link;
     TAILQ_ENTRY(waiter) scan_link;
     RB_ENTRY(waiter) by_time;
     uint64_t sequence; /* Numbers the waiters in the order of their arrival. */
     uint64_t until_ms, since_us;
-    /* If a follower has forwarded this write, this node's term when the write arrived.  Otherwise
-     * 0. */
+    /* This node's term when the write arrived from a follower, or 0 if it was not forwarded. */
     raft_term forwarded_term;
-    raft_id follower; /* The follower that has forwarded the attempt, or 0. */
-    uint64_t weight;  /* The bytes that this write counts against ATTEMPTS_BYTES_MAX. */
+    raft_id follower; /* The follower that has forwarded this write, or 0. */
+    /* The bytes that this write counts against IN_FLIGHT_BYTES_MAX. */
+    uint64_t charged_bytes;
 
     /* The token and the idempotency key of the command.  The key points into the command. */
     uint64_t token;
     struct slice idempotency_key;
     uint64_t auth_epoch; /* The value of waiters.auth_epoch when the permissions were checked. */
     bool has_attempted;
-    /* True if an earlier attempt may have been applied without this node knowing.  The attempt was
-     * forwarded to a leader that never answered, and then resent to the next leader. */
+    /* True if this write was ever resent because a leader did not answer.  That leader may have
+     * applied the write without this node knowing. */
     bool may_be_applied;
 };
 TAILQ_HEAD(waiter_list, waiter);
 
-struct line {
-    /* This field must come first, because on_monitor_change casts a monitor to its line. */
+/* The writes that wait for the same condition, in the order of their arrival. */
+struct wait_queue {
+    /* This field must come first, because on_monitor_change casts a monitor to its queue. */
     struct wait_monitor monitor;
-    RB_ENTRY(line) by_condition;
-    TAILQ_ENTRY(line) due_link;
+    RB_ENTRY(wait_queue) by_condition;
+    TAILQ_ENTRY(wait_queue) due_link;
     bool is_due;
     struct waiter_list waiters;
-    uint32_t n_forwarded; /* How many of `waiters` are attempts that followers have forwarded. */
-    uint32_t n_attempting;
-    /* A line submits its waiting writes in rounds of growing size: 1, 2, 4, and so on.  This is how
-     * many writes of the last round have ended for good, and the next round submits twice as many
-     * (or one, if this is 0).  It is reset when the awaited condition is found false. */
-    uint32_t n_served;
-    /* The newest revision in the result of any write that this line has submitted.  The node must
-     * have applied this revision before it tests the line's condition again.  For example, a
-     * follower can learn that its pop has taken a job before it has applied that pop.  In its own
-     * state the job would still look available, and would wake the next waiter for nothing. */
+    /* How many of `waiters` are writes that followers have forwarded to this leader. */
+    uint32_t n_forwarded;
+    uint32_t n_attempting; /* How many of `waiters` are submitted and have not completed yet. */
+    /* The writes are submitted in rounds.  If `n_completed` writes of this round have completed,
+     * the next round submits 2 * `n_completed` writes. */
+    uint32_t n_completed;
+    /* The newest revision that a write from this queue has returned.  The node must apply this
+     * revision before it tests whether the remaining writes can succeed.  Otherwise a follower
+     * could test outdated data, because it can get a result from the leader before it applies the
+     * write. */
     uint64_t min_revision;
 };
 
 struct waiters {
     struct waiter_list arrived;
-    RB_HEAD(line_tree, line) lines;
-    TAILQ_HEAD(, line) due; /* The lines that step_line must process. */
+    RB_HEAD(queue_tree, wait_queue) queues;
+    /* The wait queues that waiters_run must look at, because something about them has changed. */
+    TAILQ_HEAD(, wait_queue) due;
     RB_HEAD(waiter_tree, waiter) by_time;
-    struct waiter_list all; /* Linked through `scan_link`.  The first waiter is checked next. */
+    /* Every waiter, in the order in which the periodic scan() visits them. */
+    struct waiter_list all;
     uint32_t n, n_forwarded;
     uint64_t next_sequence;
-    uint64_t attempts_weight;  /* The total weight of the attempts in flight. */
-    uint64_t forwarded_weight; /* The total weight of the forwarded attempts, in any state. */
-    uint64_t scan_ms;          /* The time at which the next check of all waiters begins. */
-    uint32_t n_unscanned;      /* How many waiters the current check has still to visit. */
-    /* A waiter's permissions are checked again whenever `auth_epoch` has grown.  It grows when a
-     * snapshot is installed, and when statemachine_auth_version no longer returns
-     * `auth_version`. */
-    uint64_t auth_epoch, auth_version;
+    /* The sum of `charged_bytes` over the waiters in the state WAITER_ATTEMPTING. */
+    uint64_t in_flight_bytes;
+    /* The sum of `charged_bytes` over the writes that followers have forwarded to this node. */
+    uint64_t forwarded_bytes;
+    uint64_t scan_ms;     /* The time at which the next check of all waiters begins. */
+    uint32_t n_unscanned; /* How many waiters the current check has still to visit. */
+    /* Incremented whenever roles or tokens may have changed, so that each waiter's permissions are
+     * checked again. */
+    uint64_t auth_epoch;
+    uint64_t auth_version; /* The last value seen of statemachine_auth_version. */
 };
 
-static int compare_lines(const struct line *a, const struct line *b)
+static int compare_queues(const struct wait_queue *a, const struct wait_queue *b)
 {
     return wait_condition_compare(&a->monitor.condition, &b->monitor.condition);
 }
@@ -152,7 +156,7 @@ static int compare_times(const struct waiter *a, const struct waiter *b)
     return (a->sequence > b->sequence) - (a->sequence < b->sequence);
 }
 
-RB_GENERATE_PRIVATE(line_tree, line, by_condition, compare_lines)
+RB_GENERATE_PRIVATE(queue_tree, wait_queue, by_condition, compare_queues)
 RB_GENERATE_PRIVATE(waiter_tree, waiter, by_time, compare_times)
 
 void waiters_start(struct node *node)
@@ -178,44 +182,47 @@ static bool is_cancelled(const struct waiter *waiter)
     return atomic_load_explicit(&waiter->op->cancelled, memory_order_relaxed);
 }
 
-/* ---- joining and leaving a line */
+/* ---- joining and leaving a wait queue */
 
-static void make_due(struct line *line)
+/* Schedules `queue` to be handled by the next waiters_run.  This function neither submits nor frees
+ * anything, so it is safe to call from any callback. */
+static void make_due(struct wait_queue *queue)
 {
-    struct node *node = line->monitor.node;
-    if (line->is_due)
+    struct node *node = queue->monitor.node;
+    if (queue->is_due)
         return;
-    line->is_due = true;
-    TAILQ_INSERT_TAIL(&node->waiters->due, line, due_link);
+    queue->is_due = true;
+    TAILQ_INSERT_TAIL(&node->waiters->due, queue, due_link);
     node_wake(node);
 }
 
 static void on_monitor_change(struct wait_monitor *monitor)
 {
-    make_due((struct line *)(void *)monitor);
+    make_due((struct wait_queue *)(void *)monitor);
 }
 
-/* Takes ownership of `condition`, and returns its line.  Creates the line if there is none. */
-static struct line *line_of(struct node *node, struct wait_condition condition)
+/* Returns the wait queue for `condition`, and creates it if needed.  Takes ownership of
+ * `condition`. */
+static struct wait_queue *queue_for(struct node *node, struct wait_condition condition)
 {
-    struct line *line = memory_new(sizeof *line);
-    line->monitor.node = node;
-    line->monitor.condition = condition;
-    line->monitor.on_change = on_monitor_change;
-    TAILQ_INIT(&line->waiters);
-    struct line *existing = RB_INSERT(line_tree, &node->waiters->lines, line);
+    struct wait_queue *queue = memory_new(sizeof *queue);
+    queue->monitor.node = node;
+    queue->monitor.condition = condition;
+    queue->monitor.on_change = on_monitor_change;
+    TAILQ_INIT(&queue->waiters);
+    struct wait_queue *existing = RB_INSERT(queue_tree, &node->waiters->queues, queue);
     if (existing == NULL)
-        return line;
-    wait_monitor_fini(&line->monitor);
-    free(line);
+        return queue;
+    wait_monitor_fini(&queue->monitor);
+    free(queue);
     return existing;
 }
 
-static void line_free(struct waiters *all, struct line *line)
+static void queue_free(struct waiters *all, struct wait_queue *queue)
 {
-    RB_REMOVE(line_tree, &all->lines, line);
-    wait_monitor_fini(&line->monitor);
-    free(line);
+    RB_REMOVE(queue_tree, &all->queues, queue);
+    wait_monitor_fini(&queue->monitor);
+    free(queue);
 }
 
 /* Takes the waiter out of the list or tree that belongs to its state. */
@@ -239,29 +246,30 @@ static void set_state(struct waiter *waiter, enum waiter_state state)
         RB_INSERT(waiter_tree, &all->by_time, waiter);
 }
 
-static void join_line(struct waiter *waiter, struct line *line)
+static void join_queue(struct waiter *waiter, struct wait_queue *queue)
 {
     set_state(waiter, WAITER_WAITING);
-    waiter->line = line;
-    TAILQ_INSERT_TAIL(&line->waiters, waiter, link);
-    line->n_forwarded += is_forwarded(waiter);
-    make_due(line);
+    waiter->queue = queue;
+    TAILQ_INSERT_TAIL(&queue->waiters, waiter, link);
+    queue->n_forwarded += is_forwarded(waiter);
+    make_due(queue);
 }
 
-static void leave_line(struct waiter *waiter)
+static void leave_queue(struct waiter *waiter)
 {
-    struct line *line = waiter->line;
-    if (line == NULL)
+    struct wait_queue *queue = waiter->queue;
+    if (queue == NULL)
         return;
-    waiter->line = NULL;
-    TAILQ_REMOVE(&line->waiters, waiter, link);
-    line->n_forwarded -= is_forwarded(waiter);
-    make_due(line);
+    waiter->queue = NULL;
+    TAILQ_REMOVE(&queue->waiters, waiter, link);
+    queue->n_forwarded -= is_forwarded(waiter);
+    make_due(queue);
 }
 
 /* ---- ending a request */
 
-/* Returns the op to its submitter, with the result that the op has now. */
+/* Frees the waiter, and completes its op with the status `err`.  The caller has already set or
+ * cleared op->write.result. */
 static void finish(struct waiter *waiter, enum err err)
 {
     struct node *node = waiter->node;
@@ -270,19 +278,20 @@ static void finish(struct waiter *waiter, enum err err)
     if (waiter->state != WAITER_ATTEMPTING)
         op->write.waited_us = node_now_us(node) - waiter->since_us;
     leave_state(waiter);
-    leave_line(waiter);
+    leave_queue(waiter);
     TAILQ_REMOVE(&all->all, waiter, scan_link);
     all->n--;
     if (is_forwarded(waiter)) {
         all->n_forwarded--;
-        all->forwarded_weight -= waiter->weight;
+        all->forwarded_bytes -= waiter->charged_bytes;
     }
-    /* An earlier attempt of this write may have been applied.  A result from the state machine
-     * normally settles that question, because a retry gets the stored result of the earlier
-     * attempt.  ERR_UNAUTHENTICATED does not, because the state machine rejects a bad token before
-     * it looks for a stored result.  So with that error, or with no result at all, the outcome is
-     * unknown. */
-    if (waiter->may_be_applied && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
+    bool reached_state_machine = op->write.result != NULL;
+    /* The state machine rejects a bad token before it looks up the write's idempotency key. */
+    bool was_key_looked_up = reached_state_machine && err != ERR_UNAUTHENTICATED;
+    /* `may_be_applied` means that the write was once sent to a leader that never answered.  The
+     * state machine finds out whether that leader applied the write by looking up the idempotency
+     * key.  If it did not get that far, the outcome is unknown. */
+    if (waiter->may_be_applied && !was_key_looked_up) {
         op->write.result = NULL;
         op->outcome = OUTCOME_UNKNOWN;
         err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
@@ -293,7 +302,8 @@ static void finish(struct waiter *waiter, enum err err)
     node_complete(node, op, err);
 }
 
-/* Fails a waiter that has no attempt in flight. */
+/* Fails the waiter's write with `err`.  The write must not be in progress in writes.c or
+ * reads.c. */
 static void fail(struct waiter *waiter, enum err err)
 {
     node_spend(waiter->node, WORK_STEP);
@@ -304,29 +314,31 @@ static void fail(struct waiter *waiter, enum err err)
 
 /* ---- attempts */
 
-static uint64_t weight_of(const struct op *op)
+/* Returns how many bytes a write counts against IN_FLIGHT_BYTES_MAX.  A small write counts more
+ * than its size, so that the limit on bytes also limits the number of writes to IN_FLIGHT_MAX. */
+static uint64_t charged_bytes_of(const struct op *op)
 {
-    return max_u64(op->write.command->size, memory_budget(ATTEMPTS_BYTES_MAX) / ATTEMPTS_MAX);
+    return max_u64(op->write.command->size, memory_budget(IN_FLIGHT_BYTES_MAX) / IN_FLIGHT_MAX);
 }
 
 static bool may_attempt(const struct waiters *all)
 {
-    return all->attempts_weight < memory_budget(ATTEMPTS_BYTES_MAX);
+    return all->in_flight_bytes < memory_budget(IN_FLIGHT_BYTES_MAX);
 }
 
-/* Updates `line`, a queue of writes that wait for the same condition, after one of those writes
- * (`op`) was submitted and has ended.  `lost_race` is true if the write found the condition false
- * again, usually because another request was faster. */
-static void line_on_attempt_done(struct line *line, const struct op *op, bool lost_race)
+/* The write `op` waited in `queue` until its condition was true, and was then submitted.  Call when
+ * that attempt ends.  `lost_race` means that the condition was false again by the time the write
+ * ran, for example because another client took the last job. */
+static void queue_on_attempt_done(struct wait_queue *queue, const struct op *op, bool lost_race)
 {
-    line->n_attempting--;
+    queue->n_attempting--;
     if (op->write.result != NULL)
-        line->min_revision = max_u64(line->min_revision, op->write.result->revision);
+        queue->min_revision = max_u64(queue->min_revision, op->write.result->revision);
     if (lost_race)
-        wait_monitor_set_not_ready(&line->monitor, op->write.result);
+        wait_monitor_set_not_ready(&queue->monitor, op->write.result);
     else
-        line->n_served++;
-    make_due(line);
+        queue->n_completed++;
+    make_due(queue);
 }
 
 static void on_attempt_done(struct op *op)
@@ -335,17 +347,17 @@ static void on_attempt_done(struct op *op)
     struct node *node = waiter->node;
     bool lost_race = op->err == ERR_NOT_READY && op->write.result != NULL &&
                      command_must_be_ready(blob_slice(op->write.command));
-    node->waiters->attempts_weight -= waiter->weight;
+    node->waiters->in_flight_bytes -= waiter->charged_bytes;
     node_wake(node);
-    if (waiter->line != NULL)
-        line_on_attempt_done(waiter->line, op, lost_race);
+    if (waiter->queue != NULL)
+        queue_on_attempt_done(waiter->queue, op, lost_race);
     if (!lost_race || is_forwarded(waiter)) {
         finish(waiter, op->err);
         return;
     }
     node->stats.wait_attempts_lost++;
     waiter->may_be_applied = waiter->may_be_applied || op->write.resent;
-    set_state(waiter, waiter->line != NULL ? WAITER_WAITING : WAITER_ARRIVED);
+    set_state(waiter, waiter->queue != NULL ? WAITER_WAITING : WAITER_ARRIVED);
 }
 
 /* Submits the waiter's command.  The waiter may be freed before this function returns. */
@@ -357,19 +369,19 @@ static void attempt(struct waiter *waiter)
         fail(waiter, ERR_OVERLOADED);
         return;
     }
-    /* A follower forwarded this write in an earlier term.  After a change of leader, the follower
-     * sends the write again, so two copies exist.  Drop this old copy: if it entered the log after
-     * the new copy, the write could be applied twice (see is_outdated in writes.c). */
+    /* A follower forwarded this write to this node in an earlier term, and may resend it to the new
+     * leader.  Drop this node's copy, or the write could be applied twice (see is_outdated in
+     * writes.c). */
     if (is_forwarded(waiter) && waiter->forwarded_term != node->term) {
         fail(waiter, ERR_NO_LEADER);
         return;
     }
-    node_spend(node, WORK_STEP + op->write.command->size / BYTES_PER_WORK);
+    node_spend(node, WORK_STEP + op->write.command->size / BYTES_COPIED_PER_WORK);
     set_state(waiter, WAITER_ATTEMPTING);
     waiter->has_attempted = true;
-    node->waiters->attempts_weight += waiter->weight;
-    if (waiter->line != NULL)
-        waiter->line->n_attempting++;
+    node->waiters->in_flight_bytes += waiter->charged_bytes;
+    if (waiter->queue != NULL)
+        waiter->queue->n_attempting++;
     op_clear_result(op);
     op->outcome = OUTCOME_NOT_APPLIED;
     op->write.waited_us = node_now_us(node) - waiter->since_us;
@@ -381,37 +393,38 @@ static void attempt(struct waiter *waiter)
         writes_submit(node, op);
 }
 
-/* ---- the steps of a line */
+/* ---- the steps of a wait queue */
 
-static void begin_round(struct node *node, struct line *line)
+static void begin_round(struct node *node, struct wait_queue *queue)
 {
-    uint32_t size = line->n_served > 0 ? 2 * line->n_served : 1;
+    uint32_t n_to_submit = queue->n_completed > 0 ? 2 * queue->n_completed : 1;
     struct waiter *waiter, *next;
-    line->n_served = 0;
-    wait_monitor_forget(&line->monitor);
-    TAILQ_FOREACH_SAFE (waiter, &line->waiters, link, next) {
-        /* `size` is how many more waiting writes this round may submit.  Consecutive writes that
-         * one follower has forwarded count as one, because that follower has already limited the
-         * size of its own round. */
-        if (next == NULL || !is_forwarded(waiter) || next->follower != waiter->follower)
-            size--;
+    queue->n_completed = 0;
+    wait_monitor_forget(&queue->monitor);
+    TAILQ_FOREACH_SAFE (waiter, &queue->waiters, link, next) {
+        /* Consecutive writes from one follower count as a single write against `n_to_submit`,
+         * because the follower has already limited how many it forwards at once. */
+        bool is_next_from_same_follower =
+            next != NULL && is_forwarded(waiter) && next->follower == waiter->follower;
+        if (!is_next_from_same_follower)
+            n_to_submit--;
         attempt(waiter);
-        if (size == 0 || node->work == 0 || !may_attempt(node->waiters))
+        if (n_to_submit == 0 || node->work == 0 || !may_attempt(node->waiters))
             return;
     }
 }
 
-/* Call when the condition that `line` waits for has turned out to be false.  Fails the writes in
- * `line` that followers have forwarded, because such writes wait on their follower and not here.
- * Each gets the ERR_NOT_READY result that applying it would have given, but needs no log entry. */
-static void refuse_forwarded(struct node *node, struct line *line)
+/* Call when the condition of `queue` has turned out to be false.  Answers each forwarded write in
+ * `queue` with ERR_NOT_READY, without a log entry.  The follower that sent the write keeps it, and
+ * forwards it again when the condition holds. */
+static void refuse_forwarded(struct node *node, struct wait_queue *queue)
 {
     const struct command_result result = { .err = ERR_NOT_READY,
-                                           .revision = line->monitor.revision,
-                                           .failed_op = line->monitor.failed_op };
-    struct waiter *waiter = TAILQ_LAST(&line->waiters, waiter_list);
-    /* Forwarded attempts never stay in a line for long, so they are near its end. */
-    while (line->n_forwarded > 0) {
+                                           .revision = queue->monitor.revision,
+                                           .failed_op = queue->monitor.failed_op };
+    /* Search from the tail: forwarded writes never stay long, so they are among the newest. */
+    struct waiter *waiter = TAILQ_LAST(&queue->waiters, waiter_list);
+    while (queue->n_forwarded > 0) {
         struct waiter *previous = TAILQ_PREV(waiter, waiter_list, link);
         if (is_forwarded(waiter)) {
             node_spend(node, WORK_STEP);
@@ -423,36 +436,34 @@ static void refuse_forwarded(struct node *node, struct line *line)
     }
 }
 
-static void step_line(struct node *node, struct line *line)
+static void step_queue(struct node *node, struct wait_queue *queue)
 {
-    struct wait_monitor *monitor = &line->monitor;
-    struct waiter *first = TAILQ_FIRST(&line->waiters);
-    /* If the last waiting request has left this line, stop testing the condition that it waited
-     * for.  The test is a read, and would otherwise keep running without counting against any
-     * client's limits. */
+    struct wait_monitor *monitor = &queue->monitor;
+    struct waiter *first = TAILQ_FIRST(&queue->waiters);
+    /* If no write waits any more, cancel the read that tests the condition.  It would otherwise
+     * keep running without counting against any client's limits. */
     if (monitor->state == MONITOR_TESTING && first == NULL)
         wait_monitor_cancel_test(monitor);
-    if (monitor->state == MONITOR_TESTING || line->n_attempting > 0)
+    if (monitor->state == MONITOR_TESTING || queue->n_attempting > 0)
         return;
-    /* In MONITOR_WATCHING, this node last found the awaited condition false, and is waiting for a
-     * key to change.  But a follower forwards a waiting write only after it has found the condition
-     * true, and needs an answer now.  So if there is such a write, test the condition again at
-     * once. */
+    /* A follower that has forwarded a write to this queue expects a prompt reply.  So test the
+     * condition for such a write now, instead of waiting for a key to change. */
+    bool follower_awaits_reply = queue->n_forwarded > 0;
     bool needs_test = monitor->state == MONITOR_UNKNOWN ||
-                      (monitor->state == MONITOR_WATCHING && line->n_forwarded > 0);
+                      (monitor->state == MONITOR_WATCHING && follower_awaits_reply);
     if (first != NULL && !needs_test && monitor->state == MONITOR_WATCHING)
         return;
-    node_spend(node, WORK_STEP + monitor->condition.query->size / BYTES_PER_WORK);
+    node_spend(node, WORK_STEP + monitor->condition.query->size / BYTES_COPIED_PER_WORK);
     if (first == NULL) {
-        line_free(node->waiters, line);
+        queue_free(node->waiters, queue);
     } else if (needs_test) {
-        wait_monitor_test(monitor, line->min_revision, first->op->client);
+        wait_monitor_test(monitor, queue->min_revision, first->op->client);
     } else if (monitor->state == MONITOR_READY) {
-        begin_round(node, line);
+        begin_round(node, queue);
     } else if (monitor->state == MONITOR_NOT_READY) {
-        line->n_served = 0;
-        refuse_forwarded(node, line);
-        if (!TAILQ_EMPTY(&line->waiters))
+        queue->n_completed = 0;
+        refuse_forwarded(node, queue);
+        if (!TAILQ_EMPTY(&queue->waiters))
             wait_monitor_watch(monitor);
     } else {
         fail(first, monitor->err);
@@ -473,7 +484,7 @@ static struct waiter *waiter_new(struct node *node, struct op *op, uint64_t unti
                                .sequence = all->next_sequence++,
                                .until_ms = until_ms,
                                .since_us = node_now_us(node),
-                               .weight = weight_of(op) };
+                               .charged_bytes = charged_bytes_of(op) };
     op->done = on_attempt_done;
     op->user = waiter;
     TAILQ_INSERT_TAIL(&all->arrived, waiter, link);
@@ -494,11 +505,10 @@ void waiters_submit(struct node *node, struct op *op)
 void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op)
 {
     struct waiters *all = node->waiters;
-    /* A write that a follower forwards normally queues here, so that the leader can reject it
-     * without a log entry if its condition no longer holds.  That is only an optimization.  If the
-     * queued writes already use too much memory, submit this one as an ordinary write, to which the
-     * usual limits apply. */
-    if (all->forwarded_weight >= memory_budget(ATTEMPTS_BYTES_MAX)) {
+    /* `op` can succeed only while a condition holds, such as "the queue has a job".  The leader
+     * normally queues `op` and tests the condition first, to avoid a useless log entry.  Skip that
+     * optimization if the queued writes already use too much memory. */
+    if (all->forwarded_bytes >= memory_budget(IN_FLIGHT_BYTES_MAX)) {
         writes_submit(node, op);
         return;
     }
@@ -506,7 +516,7 @@ void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op
     waiter->forwarded_term = node->term;
     waiter->follower = follower;
     all->n_forwarded++;
-    all->forwarded_weight += waiter->weight;
+    all->forwarded_bytes += waiter->charged_bytes;
 }
 
 /* Decodes the waiter's command.  Returns false if the command is invalid, or has more operations
@@ -517,8 +527,8 @@ static bool decode(struct waiter *waiter, struct command *command)
     struct slice bytes = blob_slice(waiter->op->write.command);
     bool is_valid = command_decode(bytes, ops, command) == OK;
     uint64_t n_ops = is_valid ? command->n : 0;
-    node_spend(waiter->node, WORK_STEP + n_ops * WORK_PER_OP + bytes.size / BYTES_PER_WORK);
-    return is_valid && n_ops <= WAITING_OPS_MAX + 1;
+    node_spend(waiter->node, WORK_STEP + n_ops * WORK_PER_OP + bytes.size / BYTES_COPIED_PER_WORK);
+    return is_valid && n_ops <= CONDITION_OPS_MAX;
 }
 
 static bool has_stored_result(const struct waiter *waiter)
@@ -526,12 +536,8 @@ static bool has_stored_result(const struct waiter *waiter)
     return statemachine_has_result(waiter->node->sm, waiter->token, waiter->idempotency_key);
 }
 
-/* Adds a waiting write to its line, the queue of the writes that wait for the same condition.
- *
- * A write that is invalid, is forbidden or already has a stored result has no reason to wait.  It
- * is submitted at once instead, so that the client gets the same answer as without ?wait=.  If that
- * attempt only finds that the condition does not hold (ERR_NOT_READY), the write comes here a
- * second time, and then joins its line. */
+/* Adds a write to the wait queue for its condition.  If the write has no reason to wait, submits it
+ * at once instead, so that the client gets its answer. */
 static void admit(struct node *node, struct waiter *waiter)
 {
     struct command command;
@@ -542,37 +548,42 @@ static void admit(struct node *node, struct waiter *waiter)
     waiter->token = command.as;
     waiter->idempotency_key = command.idempotency.key;
     waiter->auth_epoch = node->waiters->auth_epoch;
+    /* Waiting is pointless if the client lacks permission, or if the write is a retry whose result
+     * is already stored.  Submit such a write at once, so that the client gets its answer. */
     if (!waiter->has_attempted &&
         (!statemachine_permits(node->sm, &command) || has_stored_result(waiter))) {
         attempt(waiter);
         return;
     }
-    /* wait_condition_of compares each pop with all operations before the pop. */
     struct slice bytes = blob_slice(waiter->op->write.command);
-    uint64_t work_per_pop = command.n + bytes.size / COMPARED_PER_WORK;
+    /* wait_condition_of compares each KV_POP with every earlier operation of the command.  Charge
+     * an estimate of that quadratic cost to the budget of processor time. */
+    uint64_t work_per_pop = command.n + bytes.size / BYTES_COMPARED_PER_WORK;
     if (program_awaited_type(command.ops, command.n) == KV_POP)
         node_spend(node, command.n * work_per_pop);
-    join_line(waiter, line_of(node, wait_condition_of(&command, bytes)));
+    join_queue(waiter, queue_for(node, wait_condition_of(&command, bytes)));
 }
 
 /* ---- the end of the wait, and the periodic check */
 
-/* The wait has timed out.  Submits the command without its flag `must_be_ready`, so that it runs
- * even if the awaited condition is still false.  A transaction then takes its "else" branch, and a
- * pop may find nothing.  A waiter that a follower has forwarded fails instead. */
+/* Ends the wait of a write whose time is up. */
 static void time_out(struct node *node, struct waiter *waiter)
 {
     struct write_op *write = &waiter->op->write;
+    /* A write that a follower has forwarded gets here only if this leader was too busy to handle it
+     * before the request's deadline.  It is now too late to submit the write. */
     if (is_forwarded(waiter)) {
         fail(waiter, ERR_OVERLOADED);
         return;
     }
+    /* Let the command run even if its condition is still false.  A transaction then takes its
+     * "else" branch. */
     struct blob *flagged = write->command;
     write->command = command_encode_must_be_ready(blob_slice(flagged), false);
     waiter->idempotency_key = slice_of(NULL, 0);
     blob_unref(flagged);
     node->stats.waits_timed_out++;
-    leave_line(waiter);
+    leave_queue(waiter);
     attempt(waiter);
 }
 
@@ -590,12 +601,9 @@ static void check_waiter(struct node *node, struct waiter *waiter)
     struct op *op = waiter->op;
     if (waiter->state != WAITER_WAITING || is_forwarded(waiter))
         return;
-    /* Check a root token again on every call.  has_lost_permission would not notice that a root
-     * token has become invalid: it reacts only to changes of the replicated state, and the root
-     * token is not stored there. */
+    /* The root token can become invalid without any change to the replicated state, so check that
+     * token every time. */
     enum err err = op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
-    /* At shutdown, most waiting writes fail because the watch on their keys fails.  A write whose
-     * condition is still being tested by a slow read has no such watch, so fail it here. */
     if (node->modes.stopping)
         err = ERR_SHUTTING_DOWN;
     if (err != OK || is_cancelled(waiter)) {
@@ -606,7 +614,7 @@ static void check_waiter(struct node *node, struct waiter *waiter)
          * client has lost its permission, or the client also sent the request to another node, and
          * the result is now stored under the idempotency key.  Attempting the write gets the client
          * that refusal or that result. */
-        leave_line(waiter);
+        leave_queue(waiter);
         attempt(waiter);
     }
 }
@@ -636,8 +644,8 @@ static struct waiter *first_timed_out(struct node *node)
     return waiter != NULL && waiter->until_ms <= node->now_ms ? waiter : NULL;
 }
 
-/* Handles at most one newly arrived waiter, one waiter that has timed out, and one line of waiters
- * that needs attention.  Taking only one of each keeps any of the three from starving the others.
+/* Handles at most one newly arrived waiter, one waiter that has timed out, and one wait queue from
+ * the list `due`.  Taking only one of each keeps any of the three from starving the others.
  * Returns false if there was nothing to do. */
 static bool take_steps(struct node *node)
 {
@@ -648,13 +656,13 @@ static bool take_steps(struct node *node)
     struct waiter *timed_out = first_timed_out(node);
     if (timed_out != NULL)
         time_out(node, timed_out);
-    struct line *line = TAILQ_FIRST(&all->due);
-    if (line != NULL) {
-        TAILQ_REMOVE(&all->due, line, due_link);
-        line->is_due = false;
-        step_line(node, line);
+    struct wait_queue *queue = TAILQ_FIRST(&all->due);
+    if (queue != NULL) {
+        TAILQ_REMOVE(&all->due, queue, due_link);
+        queue->is_due = false;
+        step_queue(node, queue);
     }
-    return arrived != NULL || timed_out != NULL || line != NULL;
+    return arrived != NULL || timed_out != NULL || queue != NULL;
 }
 
 void waiters_run(struct node *node)
@@ -686,8 +694,11 @@ uint64_t waiters_deadline(const struct node *node)
     struct waiters *all = node->waiters;
     if (all->n == 0)
         return UINT64_MAX;
-    /* If too many attempts are in flight, the end of one of them wakes the node. */
-    const struct waiter *first = may_attempt(all) ? RB_MIN(waiter_tree, &all->by_time) : NULL;
+    /* While too many writes are in flight, waiters_run handles no timeouts, so do not wake up for
+     * them.  The next write that completes wakes the node. */
+    if (!may_attempt(all))
+        return all->scan_ms;
+    const struct waiter *first = RB_MIN(waiter_tree, &all->by_time);
     return min_u64(all->scan_ms, first != NULL ? first->until_ms : UINT64_MAX);
 }
 
@@ -696,6 +707,6 @@ void waiters_fini(struct node *node)
     struct waiters *all = node->waiters;
     while (!TAILQ_EMPTY(&all->all))
         fail(TAILQ_FIRST(&all->all), ERR_SHUTTING_DOWN);
-    while (!RB_EMPTY(&all->lines))
-        line_free(all, RB_ROOT(&all->lines));
+    while (!RB_EMPTY(&all->queues))
+        queue_free(all, RB_ROOT(&all->queues));
 }

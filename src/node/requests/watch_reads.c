@@ -1,9 +1,5 @@
-/* watch_reads.c - remembers the latest reads of changes, so that other watches can reuse them.
- *
- * A read is reused only while the state is unchanged.  An older read would still be correct, but
- * would lack the newest changes.  A slow watch that reused older reads would get the same small
- * pages as the fast watches, only later, and would never catch up.  A fresh read gives that watch
- * its backlog in larger pages. */
+/* watch_reads.c - caches the results of recent reads of the change history, so that watches with
+ * the same query can share one read. */
 #include "watch_reads.h"
 
 #include <holdfast/arithmetic.h>
@@ -34,6 +30,8 @@ void watch_reads_clear(struct watch_reads *recent)
     recent->n_made = 0;
 }
 
+/* Empties the cache if entries were applied or the history was compacted since the last call.  The
+ * cached reads may then be out of date. */
 static void clear_if_state_changed(struct watch_reads *recent, const struct statemachine *sm)
 {
     if (recent->applied != statemachine_applied(sm) || recent->horizon != statemachine_horizon(sm))
@@ -58,7 +56,8 @@ static const struct watch_read *find(const struct watch_reads *recent,
     return NULL;
 }
 
-/* Forgets the oldest reads, as far as WATCH_READS_BYTES_MAX requires. */
+/* Forgets the oldest reads until the rest fit into WATCH_READS_BYTES_MAX.  Always keeps the newest
+ * read. */
 static void limit_bytes(struct watch_reads *recent)
 {
     size_t bytes = 0;
@@ -102,10 +101,9 @@ static enum err read_anew(struct watch_reads *recent, struct node *node,
 enum err watch_reads_next(struct watch_reads *recent, struct node *node,
                           struct watch_cursor *cursor, uint64_t work_max, struct change_page **page)
 {
-    /* Watches can share a read only if their queries are equal, but watches that began at different
-     * times differ in `previous_from`.  The read starts at `cursor->next.revision`, so any lower
-     * `previous_from` gives the same result.  Raise it to that revision, which makes the queries
-     * equal. */
+    /* From the revision `previous_from` on, each change is returned together with the value that it
+     * replaced.  This read starts at `cursor->next`, so all lower values of `previous_from` give
+     * the same result.  Normalize them, so that more watches can share the read. */
     uint64_t previous_from = max_u64(cursor->previous_from, cursor->next.revision);
     const struct changes_query query = {
         .lower = cursor->lower,

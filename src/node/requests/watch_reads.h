@@ -1,5 +1,5 @@
-/* watch_reads.h - reads changes from the history for watches, and reads them only once for all
- * watches that ask for the same keys at the same position. */
+/* watch_reads.h - reads the history of key changes for watches.  Watches that ask for the same keys
+ * from the same revision share one read. */
 #ifndef NODE_REQUESTS_WATCH_READS_H
 #define NODE_REQUESTS_WATCH_READS_H
 
@@ -13,9 +13,8 @@
 #include <holdfast/raft.h>
 
 enum {
-    /* How many recent reads of the history are remembered, so that other watches can reuse their
-     * results.  One would be enough for watches that are up to date, because all watches of one key
-     * range are served in a row.  But watches that have fallen behind ask in any order. */
+    /* How many recent reads of the change history are cached.  One would be enough for watches that
+     * are up to date, but watches that have fallen behind read at different revisions. */
     WATCH_READS_KEPT = 16,
     /* The limit on the total size of the changes in all remembered reads.  Above it, the oldest
      * reads are forgotten.  The latest read is remembered even if it alone is larger. */
@@ -33,18 +32,21 @@ struct watch_read {
     struct change_page *page;    /* NULL if the read found no changes. */
 };
 
-/* The latest reads.  A zeroed struct is empty. */
+/* A cache of recent reads of the change history, shared by all watches.  A zeroed struct is an
+ * empty cache. */
 struct watch_reads {
     struct watch_read reads[WATCH_READS_KEPT];
     unsigned n_made; /* The number of reads since the struct was last empty. */
-    /* The values of statemachine_applied and statemachine_horizon during those reads. */
+    /* The cached reads are valid only while the state machine still has these two values. */
     raft_index applied;
-    uint64_t horizon;
+    uint64_t horizon; /* The oldest revision that compaction has left readable. */
 };
 
-/* Reads the changes that follow `cursor`, and advances the cursor.  Sets *page to a new reference
- * to the changes, or to NULL if there are none or the read has failed.  The read stops at the end
- * of a revision once it has spent `work_max` of node->work. */
+/* Reads the next key changes from the history, starting at `cursor`, and advances the cursor.  Sets
+ * *page to a new reference to the changes, or to NULL if there are none or the read fails.
+ *
+ * The processor time for the read is subtracted from the budget node->work.  Once the read has used
+ * `work_max` units, it finishes the current revision and stops. */
 MUST_CHECK enum err watch_reads_next(struct watch_reads *recent, struct node *node,
                                      struct watch_cursor *cursor, uint64_t work_max,
                                      struct change_page **page);

@@ -1,14 +1,13 @@
 /* watches.c - delivers changes to watches.
  *
- * All waiting watches on the same range of keys form a group, called a *topic*.  The topics are
- * kept in an index by key range.  The node looks up the key of each new change in that index once.
- * It removes each matching topic from the index, and notes the change's revision in the topic.  So
- * the lookup costs no more for ten thousand watches on a range than for one.
+ * All waiting watches on the same range of keys form a *topic*.  An index finds the topics whose
+ * range contains a changed key.  So a change costs one lookup, however many watches there are.
  *
- * The watches of a matching topic then read their changes one after another, starting at the noted
- * revision.  Watches at the same position share one read (watch_reads.h).  Each watch request
- * completes with the changes that it has read.  To get later changes, the API handler submits a new
- * request. */
+ * A topic that has a change moves from the index to a queue, so that further changes need not match
+ * it again.  Each of its watches then reads its changes (watch_reads.h), and completes.  The topic
+ * is freed when its last watch has left.
+ *
+ * To get later changes, the API handler submits a new watch request. */
 
 #include "watches.h"
 
@@ -40,15 +39,14 @@ enum {
     /* The interval at which all watches are checked for deadlines and cancellation. The check
      * visits every watch, so it must not run often. */
     SCAN_MS = 200,
-    /* watches_scan_soon brings the next check forward, but still waits 1 ms for every
-     * SCANNED_PER_MS watches.  A check of many watches is slow, and without the wait such checks
-     * could run back to back. */
+    /* The assumed speed of watches_scan, in watches per millisecond.  watches_scan_soon waits for
+     * as long as one scan would take, so that scans do not run back to back. */
     SCANNED_PER_MS = 1000,
     /* A watch that has `needs_leader` set fails once the node has been without a leader for
      * NO_LEADER_RETRIES * node_retry_ms().  An ordinary election takes less time. */
     NO_LEADER_RETRIES = 3,
-    /* The processor time, in units of about 50 ns, that a watch gets for its first search for
-     * changes.  A watch that needs longer is put on the list `behind`, and continues later. */
+    /* The processor time that a new or newly woken watch may spend on searching the history for its
+     * changes.  A longer search continues later, so that it does not hold up other watches. */
     WORK_FIRST_SEARCH = WORK_SLICE / 8,
     /* The processor time that completing one watch request costs, in the units of `node->work`
      * (about 50 ns). */
@@ -58,8 +56,8 @@ enum {
     SENT_BYTES_PER_WORK = 8,
     /* The first revision that can have a change. Revision 1 is the empty store. */
     FIRST_CHANGE = 2,
-    /* The size of the table `last_parked`.  With more connections, some share a slot.  Their
-     * watches then form one group, which does no harm. */
+    /* The number of slots in the hash table `last_of_connection`.  Collisions are harmless, because
+     * the table is only a hint for ordering watches. */
     CONNECTION_SLOTS = 4096,
 };
 
@@ -73,7 +71,7 @@ struct topic {
     /* The revision of the first change in the key range since these watches began to wait.  Valid
      * only while `has_changes` is true. */
     uint64_t first_change;
-    /* While `has_changes` is true, links this struct into the list `topics` in struct watches. */
+    /* While `has_changes` is true, links this struct into the list `changed` in struct watches. */
     TAILQ_ENTRY(topic) link;
     unsigned char bytes[]; /* Holds the bytes of range.lower and range.upper. */
 };
@@ -82,38 +80,40 @@ struct watches {
     /* The topics (groups of watches on one key range) in which no key has changed since the watches
      * began to wait. */
     struct ranges idle;
-    /* The groups of watches (topics) whose key range has had a change.  Their watches are due to be
-     * answered. */
-    TAILQ_HEAD(topic_list, topic) topics;
-    /* New watches that start at a revision that has already been applied.  The history may hold
-     * changes for them, and they wait here for their first search of it.  They do not belong to any
-     * `struct topic`. */
+    /* The groups of watches in whose key range a key has changed.  watches_run must still deliver
+     * the changes to them. */
+    TAILQ_HEAD(topic_list, topic) changed;
+    /* New watches that start at a past revision, and have not searched the history yet.  They do
+     * not belong to any `struct topic`. */
     struct op_list submitted;
     /* Watches that have searched part of the history without finding a change, and must search
      * further.  They do not belong to any `struct topic`. */
     struct op_list behind;
-    /* For each connection, the watch that has most recently joined a topic, or NULL if that watch
-     * has left its topic.  The index is op->watch.connection modulo CONNECTION_SLOTS. */
-    struct op *last_parked[CONNECTION_SLOTS];
-    struct op_list ops; /* All pending watches, linked through op->link. */
+    /* A hash table that maps a client connection to its newest waiting watch, or to NULL.  park()
+     * queues the connection's next watch right behind that one, so that one socket write can send
+     * the events of both. */
+    struct op *last_of_connection[CONNECTION_SLOTS];
+    struct op_list ops; /* Every watch that has not completed yet, linked through op->link. */
     uint32_t n; /* The number of pending watches, without those that have `is_internal` set. */
-    /* How far the history of changes has been searched on behalf of the waiting watches (`idle`).
-     * Every change before this position has been compared with their key ranges. */
+    /* A position in the history of changes.  Every change before it has been compared with the key
+     * ranges of the waiting watches. */
     struct kv_position dispatched;
     uint64_t scan_ms;
-    /* The deadline for finding a leader.  Once it has passed, the watches that have `needs_leader`
-     * set fail.  The deadline keeps being postponed while the node has a leader. */
+    /* The time at which this node will have been without a leader for too long.  From then on, any
+     * watch with the flag `needs_leader` fails. */
     uint64_t no_leader_deadline_ms;
     /* The value of statemachine_auth_version when the permissions of all watches were last
      * checked. */
     uint64_t auth_version;
-    struct watch_reads recent_reads; /* It is empty unless some watch is due to read its changes. */
+    /* A cache that lets watches share reads of the history.  watches_run empties it when no watch
+     * has anything left to read. */
+    struct watch_reads recent_reads;
 };
 
 void watches_start(struct node *node)
 {
     struct watches *all = node->watches = memory_new(sizeof *node->watches);
-    TAILQ_INIT(&all->topics);
+    TAILQ_INIT(&all->changed);
     TAILQ_INIT(&all->submitted);
     TAILQ_INIT(&all->behind);
     TAILQ_INIT(&all->ops);
@@ -143,24 +143,22 @@ static struct topic *topic_of(struct watches *all, const struct watch_cursor *cu
     return topic;
 }
 
-static struct op **last_parked_of(struct watches *all, const struct op *op)
+static struct op **connection_slot(struct watches *all, const struct op *op)
 {
-    return &all->last_parked[op->watch.connection % CONNECTION_SLOTS];
+    return &all->last_of_connection[op->watch.connection % CONNECTION_SLOTS];
 }
 
-/* Makes a watch that has seen all changes so far wait for the next change in its range.
- *
- * The watch is placed next to the other watches of its connection.  One iteration of the event loop
- * completes only some watches of a large topic, and then writes to each connection that has events.
- * If the watches of a connection were scattered over the topic, each event would need a write. */
+/* Makes an up-to-date watch wait for the next change in its key range. */
 static void park(struct node *node, struct op *op)
 {
     struct watches *all = node->watches;
     if (all->idle.root == NULL)
         all->dispatched = kv_view_at(statemachine_applied_revision(node->sm));
     struct topic *topic = topic_of(all, op->watch.cursor);
-    struct op **last = last_parked_of(all, op);
+    struct op **last = connection_slot(all, op);
     op->watch.topic = topic;
+    /* Keep the watches of one connection adjacent in the list.  They then tend to complete in the
+     * same iteration of the event loop, so one socket write sends all their events. */
     if (op->watch.connection != 0 && *last != NULL && (*last)->watch.topic == topic)
         TAILQ_INSERT_AFTER(&topic->watches, *last, op, watch.link);
     else
@@ -178,12 +176,12 @@ static void leave(struct watches *all, struct op *op)
         return;
     }
     TAILQ_REMOVE(&topic->watches, op, watch.link);
-    if (*last_parked_of(all, op) == op)
-        *last_parked_of(all, op) = NULL;
+    if (*connection_slot(all, op) == op)
+        *connection_slot(all, op) = NULL;
     if (!TAILQ_EMPTY(&topic->watches))
         return;
     if (topic->has_changes)
-        TAILQ_REMOVE(&all->topics, topic, link);
+        TAILQ_REMOVE(&all->changed, topic, link);
     else
         ranges_remove(&all->idle, &topic->range);
     free(topic);
@@ -195,7 +193,7 @@ static void wake_topic(struct node *node, struct topic *topic, uint64_t first_ch
     ranges_remove(&all->idle, &topic->range);
     topic->has_changes = true;
     topic->first_change = first_change;
-    TAILQ_INSERT_TAIL(&all->topics, topic, link);
+    TAILQ_INSERT_TAIL(&all->changed, topic, link);
     node_wake(node);
 }
 
@@ -249,21 +247,20 @@ static bool has_undispatched(const struct node *node)
 
 /* ---- reading the changes for each watch */
 
-/* Returns true if the watch has `no_wait` set, and has caught up with the revision that a read
- * would return now.  A read can see a revision whose log entry is still being applied, but a watch
- * gets those changes only afterwards.  The watch waits for them, so that it does not end with older
- * data than a read. */
+/* Returns true if the watch is up to date, and its client does not want to wait for future changes
+ * (`no_wait`). */
 static bool is_at_end(const struct node *node, const struct watch_cursor *cursor)
 {
+    /* statemachine_revision includes a large delete that is still being applied.  Clients can
+     * already see that the keys are gone, so the watch must report the delete before it ends. */
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
 /* Returns true if a watch with a key pattern has passed its deadline or was cancelled.
  *
- * The periodic check (watches_scan) normally ends overdue watches.  It skips a watch whose key
- * range has new changes, because it expects those changes to complete the watch.  But keys that do
- * not match the pattern may change all the time, and the watch would be skipped forever.  So
- * serve_watch ends such a watch itself. */
+ * watches_scan ends other overdue watches, but only while their key range has no new changes.  A
+ * watch with a pattern could then run forever, if keys in its range keep changing but never
+ * match. */
 static bool is_overdue(struct node *node, const struct op *op)
 {
     return op->watch.cursor->match.size > 0 &&
@@ -299,7 +296,7 @@ static void skip_to(struct watch_cursor *cursor, uint64_t revision)
 
 static struct op *next_ready(struct watches *all)
 {
-    struct topic *topic = TAILQ_FIRST(&all->topics);
+    struct topic *topic = TAILQ_FIRST(&all->changed);
     if (topic == NULL)
         return TAILQ_FIRST(&all->submitted);
     struct op *op = TAILQ_FIRST(&topic->watches);
@@ -330,15 +327,14 @@ void watches_run(struct node *node)
      * up the others. */
     while (node->work > quarter && (op = next_ready(all)) != NULL)
         serve_watch(node, op, WORK_FIRST_SEARCH);
-    /* Now serve the watches that need a long search, which are in the list `behind`.  They get a
-     * quarter of the original time budget.  The loop above may have overspent on a revision with
-     * many changes, so top the budget up to that quarter if necessary. */
+    /* The watches in `behind` need a long search.  Guarantee them their `quarter` of the budget,
+     * even if the loop above has overspent. */
     node->work = max_u64(node->work, quarter);
-    uint64_t unused = node->work - quarter;
-    while (node->work > unused && (op = TAILQ_FIRST(&all->behind)) != NULL)
-        serve_watch(node, op, node->work - unused);
+    uint64_t work_to_keep = node->work - quarter;
+    while (node->work > work_to_keep && (op = TAILQ_FIRST(&all->behind)) != NULL)
+        serve_watch(node, op, node->work - work_to_keep);
     statemachine_end_batch(node->sm);
-    if (has_undispatched(node) || !TAILQ_EMPTY(&all->topics) || !TAILQ_EMPTY(&all->submitted) ||
+    if (has_undispatched(node) || !TAILQ_EMPTY(&all->changed) || !TAILQ_EMPTY(&all->submitted) ||
         !TAILQ_EMPTY(&all->behind))
         node_wake(node);
     else
@@ -390,14 +386,13 @@ static bool has_changes(const struct op *op)
     return topic != NULL && topic->has_changes;
 }
 
-/* Completes a watch request that has no changes to deliver.
- *
- * A waiting watch has a `topic`, its key range.  The node has already compared all changes before
- * the position `dispatched` with that range.  If none matched, move the watch's cursor past those
- * changes, so that the client's next request need not search them again. */
+/* Completes a watch request without delivering any changes. */
 static void expire(struct node *node, struct op *op, enum err err)
 {
-    if (op->watch.topic != NULL && !has_changes(op))
+    bool is_waiting_for_change = op->watch.topic != NULL && !has_changes(op);
+    /* Skip the changes that are already known to lie outside the watch's key range, so that the
+     * client's next request need not search them again. */
+    if (is_waiting_for_change)
         skip_to(op->watch.cursor, node->watches->dispatched.revision);
     leave(node->watches, op);
     done(node, op, err);
@@ -425,6 +420,18 @@ static void check_watch(struct node *node, struct op *op, uint64_t now_ms, bool 
         expire(node, op, OK);
 }
 
+static void update_no_leader_deadline(struct node *node, uint64_t now_ms)
+{
+    struct watches *all = node->watches;
+    uint64_t timeout_ms = NO_LEADER_RETRIES * node_retry_ms(node);
+    bool is_first_check = all->no_leader_deadline_ms == 0;
+    /* If this check is long overdue, for example because the process was paused, it is unknown how
+     * long the leader has been missing.  So start the timeout afresh. */
+    bool is_long_overdue = now_ms > all->scan_ms + timeout_ms;
+    if (node->leader != 0 || is_first_check || is_long_overdue)
+        all->no_leader_deadline_ms = now_ms + timeout_ms;
+}
+
 void watches_scan(struct node *node, uint64_t now_ms)
 {
     struct watches *all = node->watches;
@@ -433,16 +440,7 @@ void watches_scan(struct node *node, uint64_t now_ms)
     struct op *op, *next;
     if (now_ms < all->scan_ms && !reauthorize && !node->modes.stopping)
         return;
-    /* A watch with `needs_leader` should fail once the node has had no leader for
-     * `leader_timeout_ms`.  `no_leader_deadline_ms` is that deadline, so each scan that sees a
-     * leader moves it forward.
-     *
-     * If this scan is more than `leader_timeout_ms` late, the old deadline has passed, although the
-     * leader may have been lost only a moment ago.  Move the deadline forward in that case too. */
-    uint64_t leader_timeout_ms = NO_LEADER_RETRIES * node_retry_ms(node);
-    if (node->leader != 0 || all->no_leader_deadline_ms == 0 ||
-        now_ms > all->scan_ms + leader_timeout_ms)
-        all->no_leader_deadline_ms = now_ms + leader_timeout_ms;
+    update_no_leader_deadline(node, now_ms);
     all->scan_ms = now_ms == UINT64_MAX ? 0 : now_ms + SCAN_MS;
     all->auth_version = version;
     TAILQ_FOREACH_SAFE (op, &all->ops, link, next)

@@ -25,8 +25,8 @@ void watches_submit(struct node *node, struct op *op);
 /* Call when a snapshot has replaced the state. The snapshot may have other roles and tokens, so the
  * permissions of all watches are checked again. */
 void watches_on_snapshot(struct node *node);
-/* Completes the watches that have new changes, as far as the processor time in node->work
- * allows. */
+/* Answers the watch requests that have new changes.  Stops when this task's budget of processor
+ * time (node->work) is used up. */
 void watches_run(struct node *node);
 /* Ends the watches that have passed their deadline, were cancelled, or have lost their permission.
  * It may be called often, because it returns at once if no scan is due.  Passing UINT64_MAX for
@@ -34,8 +34,11 @@ void watches_run(struct node *node);
 void watches_scan(struct node *node, uint64_t now_ms);
 /* Makes watches_scan run its next check within milliseconds, so that cancelled watches end soon. */
 void watches_scan_soon(struct node *node);
-/* Completes the pending watch `op` during this call.  Do not call this function from the `done`
- * callback of a watch, because the caller of that callback may be iterating over the watches. */
+/* Ends the pending watch `op` without delivering any changes.  Cancellation is not reported as an
+ * error.  The watch is completed synchronously.
+ *
+ * Do not call this function from any watch's `done` callback, because the caller of that callback
+ * may be iterating over the watches. */
 void watches_cancel(struct node *node, struct op *op);
 void watches_refuse_all(struct node *node, enum err err);
 uint32_t watches_count(const struct node *node);

@@ -1,10 +1,8 @@
 /* write_cost.c - computes how long the leader pauses between writes that are expensive to apply.
  * The pauses leave time for ordinary writes.
  *
- * After an expensive write, the leader pauses for three times as long as that write took from
- * proposal to answer.  If ordinary writes keep arriving, the leader prolongs the pause for them.
- * It stops prolonging once the pause has lasted 30 times as long as the expensive write took from
- * commit to answer.
+ * After an expensive write, the leader pauses for three times as long as that write took.  It
+ * extends the pause, within limits, while ordinary writes keep arriving.
  *
  * Writes that are only moderately expensive are proposed in groups.  After a group, the leader
  * pauses for as long as the group took to apply.  So these writes get at most half of the time. */
@@ -14,21 +12,23 @@
 #include <holdfast/limits.h>
 
 enum {
+    /* If an expensive write took the time t from proposal to answer, the leader pauses for
+     * PAUSE_FACTOR * t before it proposes the next expensive write. */
     PAUSE_FACTOR = 3,
+    /* The leader prolongs its pause between expensive writes while ordinary writes keep arriving.
+     * If the last expensive write took the time t from commit to answer, the pause can grow to
+     * BUSY_PAUSE_FACTOR * t. */
     BUSY_PAUSE_FACTOR = 30,
     /* The leader pauses between two expensive writes, and extends the pause while ordinary writes
      * keep arriving.  The extension ends once the next expensive write has waited this long.
      * Otherwise a steady stream of ordinary writes could make that write time out. */
     BUSY_WAIT_US_MAX = 1000 * 1000,
-    /* After an expensive write, the leader pauses before it proposes the next one.  The slower the
-     * write was, the longer the pause (`base_us`), up to this limit.  A longer pause could make the
-     * next expensive write time out.  Ordinary writes can prolong the pause further; see
-     * BUSY_WAIT_US_MAX. */
+    /* The upper bound on the basic pause after an expensive write, before any extension.  A longer
+     * pause could make the next expensive write time out. */
     PAUSE_US_MAX = 3 * 1000 * 1000,
-    /* The target time for applying one group of moderately expensive writes (write_cost.h).
-     * Ordinary writes wait behind the group, so the leader picks a group size that should fit into
-     * this time. */
-    GROUP_US = 10 * 1000,
+    /* The leader proposes MODERATELY_EXPENSIVE writes in groups, and sizes each group to take about
+     * this long to apply.  A larger group would delay ordinary writes too much. */
+    GROUP_TARGET_US = 10 * 1000,
 };
 
 void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t committed_us,
@@ -55,9 +55,10 @@ uint32_t cost_groups_size(const struct cost_groups *groups)
 void cost_groups_applied(struct cost_groups *groups, uint64_t began_us, uint64_t now_us)
 {
     uint64_t took_us = max_u64(now_us - began_us, 1);
-    uint64_t fitting = (uint64_t)groups->size * GROUP_US / took_us;
-    /* One quick write says little about the next ones, so the size at most doubles. */
-    uint64_t size_max = min_u64(2 * (uint64_t)cost_groups_size(groups), MODERATE_GROUP_MAX);
-    groups->next_size = (uint32_t)min_u64(fitting, size_max);
+    uint64_t writes_in_target_time = (uint64_t)groups->size * GROUP_TARGET_US / took_us;
+    /* The next writes may be much slower than the measured ones.  So let the number of writes per
+     * group at most double. */
+    uint64_t writes_max = min_u64(2 * (uint64_t)cost_groups_size(groups), MODERATE_GROUP_MAX);
+    groups->next_size = (uint32_t)min_u64(writes_in_target_time, writes_max);
     groups->due_ms = (now_us + min_u64(took_us, PAUSE_US_MAX)) / 1000;
 }

@@ -1,13 +1,12 @@
 /* write_cost.h - spaces out expensive writes.
  *
- * A small request may be expensive to apply. Examples are a delete of a prefix with 100,000 keys,
- * even if it fails in the end, and a transaction that returns 4 MiB. Such a write delays all later
- * entries, on every node. So the leader proposes expensive writes one at a time, with pauses that
- * leave most of the time to other requests.
+ * A small request may be expensive to apply.  Examples are a delete of a prefix with 100,000 keys,
+ * and a transaction that returns 4 MiB.  Such a write delays all later entries, on every node.  So
+ * the leader proposes expensive writes one at a time, and pauses between them.
  *
- * Many writes exceed the limits of an ordinary write only a little, and take a millisecond or less.
- * A commit and a pause for each of them would take far longer than the writes themselves.  So the
- * leader proposes these *moderately expensive* writes in groups, together with ordinary writes. */
+ * A *moderately expensive* write reads or returns only a little more data than an ordinary write
+ * may, and takes a millisecond or less.  A commit and a pause for each would take far longer than
+ * the write itself.  So the leader proposes these writes in groups. */
 #ifndef NODE_REQUESTS_WRITE_COST_H
 #define NODE_REQUESTS_WRITE_COST_H
 
@@ -38,12 +37,14 @@ void cost_pause_begin(struct cost_pause *pause, uint64_t proposed_us, uint64_t c
  * that write was submitted. */
 bool cost_pause_is_over(const struct cost_pause *pause, uint64_t submitted_us, uint64_t now_us);
 
-/* The leader proposes moderately expensive writes in groups, and pauses after each group.  This
- * struct tracks the size of the groups and the end of the pause.  Initialise it with zeros. */
+/* Paces the writes of the cost class MODERATELY_EXPENSIVE, which take somewhat longer to apply than
+ * ordinary writes.  The leader proposes a group of them at once, and then pauses.  Initialise this
+ * struct with zeros. */
 struct cost_groups {
-    uint32_t next_size; /* Read this field with cost_groups_size. */
-    uint32_t size;      /* The number of writes in the last group.  The caller sets this field. */
-    uint64_t due_ms;    /* The next group may be proposed from this time on. */
+    /* The most writes that the next group may have.  cost_groups_size treats 0 as 1. */
+    uint32_t next_size;
+    uint32_t size;   /* The number of writes in the last group.  The caller sets this field. */
+    uint64_t due_ms; /* The next group may be proposed from this time on. */
 };
 
 /* Returns how many writes the next group may have, from 1 to MODERATE_GROUP_MAX. */

@@ -61,8 +61,7 @@ enum {
  *   NOT_ADMITTED   writes that the leader must still check, or that a follower must forward
  *   KEEPALIVES     lease keepalives, which the leader answers without a log entry (leases.c)
  *
- * Writes that are expensive to apply wait in writes.expensive instead of GATHERING.  Those that are
- * only moderately expensive later move to the front of GATHERING, in groups. */
+ * Writes that are expensive to apply have separate queues, in struct writes. */
 enum { GATHERING, NO_SPACE, NOT_ADMITTED, KEEPALIVES, QUEUES };
 
 struct writes {
@@ -83,12 +82,18 @@ struct writes {
         struct budget budget;
         raft_index index; /* The log index of the last write that was proposed from `queue`. */
         uint64_t proposed_us;
-        struct cost_pause pause; /* The class MODERATELY_EXPENSIVE uses `groups` instead. */
+        /* The pause before the leader may propose the next write from `queue`. */
+        struct cost_pause pause;
     } expensive[NOT_EXPENSIVE];
+    /* The leader proposes MODERATELY_EXPENSIVE writes in groups.  It pauses after each group,
+     * instead of after each write. */
     struct cost_groups groups;
-    /* When the entry before the last group of moderately expensive writes was applied. */
+    /* The time at which this node finished applying the entry that precedes the latest group.  The
+     * time that the group takes to apply is measured from then, or from its commit if that is
+     * later. */
     uint64_t before_group_us;
-    /* True if the next such group is ready, and waits only for the end of the pause. */
+    /* True if MODERATELY_EXPENSIVE writes are queued, and wait only for the time
+     * `groups.due_ms`. */
     bool waits_for_group;
     /* The writes that this node has proposed, in this term or an earlier one, sorted by index. */
     struct op_list proposed;
@@ -96,8 +101,8 @@ struct writes {
     /* After a change of leader, this node waits until this time for the previous leader to answer
      * the writes in `forwarded`.  The unanswered writes then fail with an unknown outcome. */
     uint64_t give_up_ms;
-    /* No write is forwarded before this time.  It is set when the leader replies that it is
-     * shutting down. */
+    /* A follower forwards no write before this time.  The follower sets this delay when the leader
+     * refuses a write because the leader is shutting down. */
     uint64_t forward_after_ms;
 };
 
@@ -139,11 +144,13 @@ static void done(struct node *node, struct op *op, enum err err, enum outcome ou
     node->n_writes--;
     node->writes_bytes -= op->write.command->size;
     release_reservations(node, op);
-    /* This write was sent to one leader, got no answer, and was `resent` to the next.  The first
-     * copy may have been applied.  Normally the result of the second copy settles that, because the
-     * state machine looks up the idempotency key.  The outcome stays unknown if there is no result,
-     * or if the token was rejected before that lookup (ERR_UNAUTHENTICATED). */
-    if (op->write.resent && (op->write.result == NULL || err == ERR_UNAUTHENTICATED)) {
+    bool reached_state_machine = op->write.result != NULL;
+    /* The state machine rejects a bad token before it looks up the write's idempotency key. */
+    bool was_key_looked_up = reached_state_machine && err != ERR_UNAUTHENTICATED;
+    /* A resent write may already have been applied by the previous leader.  The state machine finds
+     * that out by looking up the idempotency key.  If this attempt did not get that far, the
+     * outcome is unknown. */
+    if (op->write.resent && !was_key_looked_up) {
         op->write.result = NULL;
         err = node->modes.stopping ? ERR_SHUTTING_DOWN : ERR_TIMEOUT;
         outcome = OUTCOME_UNKNOWN;
@@ -210,6 +217,19 @@ static void enqueue(struct node *node, struct op *op)
     }
 }
 
+/* Marks a write as expensive if that is evident from the command alone.  This is so for a
+ * transaction with many operations, and for a revert, which restores any number of keys to an
+ * earlier revision.  Other writes turn out to be expensive only when they are applied. */
+static void classify_cost(struct op *op, const struct command *command)
+{
+    /* An encoded transaction has one extra operation, which jumps over its "else" branch. */
+    enum { JUMP_OPS = 1 };
+    if (op->write.is_revert || command->n > BATCH_OPS_MODERATE + JUMP_OPS)
+        op->write.cost = EXPENSIVE_READS;
+    else if (command->n > BATCH_OPS_ORDINARY + JUMP_OPS && op->write.cost == NOT_EXPENSIVE)
+        op->write.cost = MODERATELY_EXPENSIVE;
+}
+
 /* Checks a write on the leader.  Every write passes through here before it is proposed, including
  * one that this node queued before it became the leader.
  *
@@ -238,14 +258,7 @@ static void admit(struct node *node, struct op *op, bool has_waited)
     if (permitted && op->write.charge == 0)
         op->write.charge = statemachine_expected_charge(node->sm, &command);
     op->write.is_revert = command.n > 0 && command.ops[0].type == KV_REVERT;
-    /* The leader pauses between writes that are expensive to apply.  It normally detects such a
-     * write when applying it exceeds a small limit on reading.  That misses a revert, whose reads
-     * are not counted, and a long transaction, whose limit grows with its number of operations.  So
-     * classify those two here, before they are proposed. */
-    if (op->write.is_revert || command.n > BATCH_OPS_MODERATE + 1)
-        op->write.cost = EXPENSIVE_READS;
-    else if (command.n > BATCH_OPS_ORDINARY + 1 && op->write.cost == NOT_EXPENSIVE)
-        op->write.cost = MODERATELY_EXPENSIVE;
+    classify_cost(op, &command);
     bool is_next = has_waited || op->write.charge == 0 || TAILQ_EMPTY(&w->queues[NO_SPACE]);
     if (is_next && charge_limit_admits(node, op, w->reserved_bytes))
         enqueue(node, op);
@@ -253,9 +266,8 @@ static void admit(struct node *node, struct op *op, bool has_waited)
         TAILQ_INSERT_TAIL(&w->queues[NO_SPACE], op, link);
 }
 
-/* Moves a write back to the queue of writes that wait for disk space.  The write was accepted
- * earlier, but has turned out not to fit.  If no space can be found, it fails with the error
- * `refusal`. */
+/* Makes a write wait for disk space, after it was admitted but turned out not to fit.  `refusal` is
+ * the error that the client will get if no space can be found. */
 static void wait_for_space(struct node *node, struct op *op, uint64_t needed_bytes,
                            enum err refusal)
 {
@@ -273,8 +285,9 @@ static bool is_keepalive(const struct op *op)
     return command_has_type(blob_slice(op->write.command), COMMAND_KEEP_LEASE);
 }
 
-/* Queues the write for the next call of writes_run.  If this node is then a follower, it forwards
- * the write to the leader.  If it is the leader, it decides anew whether to admit the write. */
+/* Queues the write for the next writes_run, and releases the disk space and queue capacity that
+ * were reserved for it.  writes_run admits the write if this node is the leader, and otherwise
+ * forwards it to the leader. */
 static void defer(struct node *node, struct op *op)
 {
     struct op_list *queue = &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
@@ -468,9 +481,9 @@ static bool expensive_is_due(const struct node *node, enum write_cost cost)
            cost_pause_is_over(&w->expensive[cost].pause, next->write.since_us, node_now_us(node));
 }
 
-/* If the next group of moderately expensive writes is due, moves the group to the front of the
- * batch that is being gathered.  The group then shares one commit with the ordinary writes in that
- * batch. */
+/* Moves several MODERATELY_EXPENSIVE writes (a group) from their own queue to the ordinary writes
+ * that the leader will propose next.  Does nothing until the pause after the previous group has
+ * ended. */
 static void gather_group(struct node *node)
 {
     struct writes *w = node->writes;
@@ -585,11 +598,11 @@ static void run_as_leader(struct node *node)
      * write buffer is full. */
     if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
         return;
-    /* Propose nothing until the last slow entry, such as a large delete, has been applied.  Later
-     * entries could not be applied sooner anyway, and committing them would stall linearizable
-     * reads.  A read can run while a large delete is still being applied, but not if it must also
-     * see an entry after the delete. */
-    if (statemachine_applied(node->sm) < node->writes->expensive[EXPENSIVE_READS].index)
+    raft_index slow_entry = node->writes->expensive[EXPENSIVE_READS].index;
+    /* Propose nothing until a slow entry, such as a large delete, is fully applied.  Reads need not
+     * wait for that entry, because they treat its keys as already deleted.  A newer committed entry
+     * would force linearizable reads to wait for both entries. */
+    if (statemachine_applied(node->sm) < slow_entry)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS)) {
         propose_expensive(node, EXPENSIVE_READS);
@@ -611,9 +624,11 @@ void writes_run(struct node *node)
         return;
     }
     const struct peer *leader = peers_find(node, node->leader);
-    /* Keep the writes here while the leader is unknown, down or stopping. The
-     * next leader will get them. */
-    if (leader == NULL || leader->silent || node_now(node) < w->forward_after_ms)
+    /* Keep the writes queued until there is a leader that answers. */
+    if (leader == NULL || leader->silent)
+        return;
+    /* The leader has just said that it is shutting down, so keep the writes for its successor. */
+    if (node_now(node) < w->forward_after_ms)
         return;
     /* If this node is being removed, the leader ignores its messages, so do not forward the writes.
      * This node will fail them once it learns that it has been removed. */
@@ -638,12 +653,12 @@ bool writes_none_await_proposal(const struct node *node)
 
 /* ---- completing writes */
 
-/* Queues a write that was certainly not applied, so that the next writes_run tries it again.  The
- * write fails with ERR_NO_LEADER instead if this node must now refuse it, or if it is `local_only`.
- * A write that another node has forwarded is `local_only`: only the node that first received the
- * write retries it. */
+/* Queues a write for another attempt, or fails it with ERR_NO_LEADER if this node may not retry it.
+ * The caller must be certain that the write was not applied. */
 static void retry(struct node *node, struct op *op)
 {
+    /* A write that a follower has forwarded here is marked `local_only`.  That follower does the
+     * retrying. */
     if (refusal_of(node, op) != OK || op->write.local_only)
         done(node, op, ERR_NO_LEADER, OUTCOME_NOT_APPLIED);
     else
@@ -709,9 +724,9 @@ void writes_applied(struct node *node, const struct record *record,
     resolve_proposed(node, record->index, record->term, result);
     if (record->index + w->groups.size == w->expensive[MODERATELY_EXPENSIVE].index)
         w->before_group_us = node_now_us(node);
-    /* The leader pauses between expensive writes, for a time that depends on their cost
-     * (write_cost.h).  Formatting a large response is part of that cost.  So compute the pause only
-     * after resolve_proposed has answered the write. */
+    /* If `record` was an expensive write, start a pause in proportion to the time that the write
+     * has taken until now.  That time must include formatting the response, so this loop must come
+     * after resolve_proposed. */
     for (int i = 0; i < NOT_EXPENSIVE; i++) {
         if (w->expensive[i].index != record->index)
             continue;
@@ -782,18 +797,16 @@ void writes_on_reply(struct node *node, raft_id from, const struct frame *frame)
     done(node, op, err, outcome);
 }
 
-/* Returns true if a queued write must be dropped after a change of leader.  There are two cases:
- *   - The write was meant only for an earlier term.
- *   - A follower has forwarded the write to this node, and the write has an idempotency key.
- *
- * In the second case, the follower sends the write again to the new leader, so two copies exist.
- * The new leader's copy is applied, and the client may then tell the cluster to forget the key.  If
- * this node's copy reached the log later, nothing would mark it as a duplicate, and the write would
- * be applied twice. */
+/* Returns true if a queued write must be dropped after a change of leader. */
 static bool is_outdated(const struct node *node, const struct op *op)
 {
-    return (op->write.only_term != 0 && op->write.only_term != node->term) ||
-           (op->write.local_only && command_is_idempotent(blob_slice(op->write.command)));
+    if (op->write.only_term != 0 && op->write.only_term != node->term)
+        return true;
+    /* A write that a follower has forwarded to this node has `local_only` set.  If the write has an
+     * idempotency key, the follower resends it to the new leader, so this node must drop its own
+     * copy.  The key alone would not prevent a second execution, because idempotency keys
+     * expire. */
+    return op->write.local_only && command_has_idempotency_key(blob_slice(op->write.command));
 }
 
 static void resend_repeatable(struct node *node)
@@ -802,7 +815,7 @@ static void resend_repeatable(struct node *node)
     struct op *op, *next;
     TAILQ_FOREACH_SAFE (op, &w->forwarded, link, next) {
         if (node->leader == 0 || op->write.forwarded.leader == node->leader ||
-            !command_is_idempotent(blob_slice(op->write.command)))
+            !command_has_idempotency_key(blob_slice(op->write.command)))
             continue;
         TAILQ_REMOVE(&w->forwarded, op, link);
         defer(node, op);

@@ -28,9 +28,9 @@ struct reading {
     struct node *node;
     struct entries_op *op;
     size_t capacity; /* The allocated size of op->buffer. */
-    uint64_t work;   /* The processor time that is left. */
-    /* The client already has all writes that were made before this wall-clock time.  This is the
-     * time stamp of the first entry that the client lacks, or the current time if it lacks none. */
+    uint64_t work;   /* The request's remaining processor budget, in units of about 50 ns. */
+    /* The wall-clock time up to which the client's backup is complete: the time stamp of the first
+     * entry that is missing from the backup, or the current time if none is missing. */
     uint64_t complete_ms;
 };
 
@@ -63,12 +63,13 @@ static bool take_entry(void *arg, raft_index index, struct slice record)
            !log_writer_should_yield(reading->node, index + 1);
 }
 
-/* Returns a block without entries that begins at `after`. */
-static struct entry_block describe_node(const struct node *node, raft_index after)
+/* Returns the header for a block of the log entries that follow `after_index`.  The header also
+ * describes this node's current state.  The caller appends the entries. */
+static struct entry_block block_header(const struct node *node, raft_index after_index)
 {
     const struct statemachine *sm = node->sm;
     return (struct entry_block){
-        .begin = { node->config.identity.cluster, statemachine_timeline(sm), after, 0 },
+        .begin = { node->config.identity.cluster, statemachine_timeline(sm), after_index, 0 },
         .time_ms = node->host.wall_ms(node->host.arg),
         .applied = statemachine_applied(sm),
         .latest = statemachine_applied_moment(sm),
@@ -82,13 +83,15 @@ enum err backup_entries_read(struct node *node, struct entries_op *op, uint64_t 
 {
     raft_index applied = statemachine_applied(node->sm), first = raft_first_index(node->raft);
     raft_index after = op->has_after ? op->after : applied;
-    op->block = describe_node(node, after);
+    op->block = block_header(node, after);
     if (after > applied)
         return OK;
     if (after + 1 < first)
         return ERR_COMPACTED;
     struct reading reading = { node, op, .work = WORK_SLICE, .complete_ms = op->block.time_ms };
-    /* Begin with the entry `after` itself if the log still has it, to get its fingerprint. */
+    /* Also read the last entry that the client has saved (index `after`), if the log still has it.
+     * The reply carries that entry's checksum, so that the client can verify that the new entries
+     * continue its backup. */
     raft_index from = max_u64(after, first);
     if (from <= applied)
         log_writer_read(node, from, take_entry, &reading);

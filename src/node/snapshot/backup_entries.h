@@ -10,8 +10,10 @@
 #include <holdfast/err.h>
 #include <holdfast/op.h>
 
-/* Fills op->block with applied entries, and subtracts the processor time for that from `*work`.
- * Returns ERR_COMPACTED if the log no longer has the first entry that the request asks for. */
+/* Copies the applied log entries that follow the index op->after into the response, op->block.
+ * Stops early if the block is full or one time slice is used up.  Subtracts the processor time used
+ * from the budget `*work`.  Returns ERR_COMPACTED if the log no longer has the first requested
+ * entry. */
 MUST_CHECK enum err backup_entries_read(struct node *node, struct entries_op *op, uint64_t *work);
 
 #endif

@@ -43,10 +43,9 @@ enum {
     /* If a full disk keeps the state from being flushed, a defragmentation waits this long and then
      * fails. */
     STALL_MS = 30 * 1000,
-    /* Copying the log blocks writes, so the log should have few entries when the copy begins.  A
-     * defragmentation shortens the log in rounds.  Each round flushes the state, and drops the
-     * entries that the flush covers.  If more than FEW_ENTRIES entries are left, another round
-     * follows, up to ROUNDS_MAX rounds in all. */
+    /* Writes must wait while the log is copied, so a defragmentation first shortens the log.  It
+     * flushes the state, and drops the entries that the flush covers.  It repeats these steps until
+     * at most FEW_ENTRIES entries are left, or for at most ROUNDS_MAX rounds. */
     FEW_ENTRIES = 1000,
     ROUNDS_MAX = 3,
 };
@@ -65,8 +64,8 @@ enum phase {
      * node->modes.rewriting prevents new flushes. */
     PAUSING,
     REWRITING_STATE,
-    /* Waits until the log store has saved INSTALL_ROW.  After a crash, that row tells the node to
-     * install the rewritten copy of the state. */
+    /* Waits until the log store has durably recorded that the copy of the state is to be installed.
+     * After a crash, that record makes the node finish the installation. */
     SAVING,
     INSTALLING,
 };

@@ -9,7 +9,7 @@
  * The snapshot is installed in this order, so that a crash at any point is harmless:
  *
  *   1. The Raft core accepts the snapshot.  From now on nothing is applied or flushed
- *      (node->modes.installing), because the snapshot already contains the next entries.
+ *      (node->modes.installing), because the snapshot is about to replace the state.
  *   2. One write of the log erases the entries that the snapshot covers, and records that the
  *      snapshot is to be installed.
  *   3. When that write is on disk, the state store swaps the files.  Until then, reads use the
@@ -20,10 +20,8 @@
  * A node that has lost its state (health/repair.c) follows no leader, so it asks each of its peers
  * in turn for a snapshot.
  *
- * A follower that has no space for the snapshot stays behind, even if the cluster needs its
- * acknowledgement to commit the deletes that would free space.  The follower must not skip the
- * snapshot and acknowledge the later entries.  It would then count towards a majority, although it
- * could not rebuild the data from its state and its log. */
+ * A follower that has no disk space for the snapshot stays behind (docs/internals/SPACE.md, "A
+ * member that is fuller than the majority"). */
 #include "snapshot_fetch.h"
 
 #include "../health/member_health.h"
@@ -62,8 +60,8 @@ enum {
     RETRY_TIMEOUTS = 4,
     /* After this many election timeouts without progress, the fetch restarts. */
     NO_PROGRESS_TIMEOUTS = 10,
-    /* If the snapshot's sender is no longer the leader, the fetch restarts after this many election
-     * timeouts without progress. */
+    /* Replaces NO_PROGRESS_TIMEOUTS if the snapshot's sender is no longer the leader.  The fetch
+     * then restarts sooner, in order to ask the new leader. */
     OLD_LEADER_TIMEOUTS = 4,
     /* The node assumes that it no longer needs a snapshot if the leader has not told it to fetch
      * one for this many election timeouts. */
@@ -135,12 +133,14 @@ void fetch_start(struct node *node)
     node->fetch = memory_new(sizeof *node->fetch);
 }
 
-/* Returns the length of `n` timeouts in milliseconds.  One of the `n` is a commit timeout, which
- * allows for a disk write as well as for the network.  The snapshot's sender needs that extra time,
- * because it may have to finish a disk write before it can read the snapshot. */
+/* Converts `n` election timeouts to milliseconds.  If the network or the disks are slow, the result
+ * is stretched to match their measured latency. */
 static uint64_t timeouts_ms(const struct node *node, uint32_t n)
 {
-    return (n - 1) * raft_network_timeout(node->raft) + raft_commit_timeout(node->raft);
+    raft_msec round_trip_ms = raft_network_timeout(node->raft);
+    raft_msec round_trip_and_disk_ms = raft_commit_timeout(node->raft);
+    /* The peer may have to finish a disk write before it answers, so allow time for one. */
+    return (n - 1) * round_trip_ms + round_trip_and_disk_ms;
 }
 
 static uint32_t chunk_size(const struct node *node)
@@ -207,16 +207,18 @@ static raft_id choose_sender(const struct node *node)
                                  : node->leader;
 }
 
-/* Returns the highest index at which a snapshot would be useless to this node:
- *   - The node has lost its state.  The snapshot must leave no gap before the log.  If the log
- *     begins at 100, a snapshot at 99 will do, so the function returns 98.
- *   - The node lacks the space to apply its log.  The snapshot must go beyond the whole log.
- *   - Otherwise, the snapshot must go beyond the applied index. */
-static raft_index last_useless_index(const struct node *node)
+/* Returns the lowest log index that a snapshot must have to be of use to this node. */
+static raft_index min_useful_index(const struct node *node)
 {
+    /* A node that has lost its state needs a snapshot that leaves no gap before its log. */
     if (node->modes.stateless)
-        return saturating_sub(raft_first_index(node->raft), 2);
-    return space_is_stalled(node) ? raft_last_index(node->raft) : statemachine_applied(node->sm);
+        return max_u64(raft_first_index(node->raft), 2) - 1;
+    /* A node with a full disk may have to delete its state to make room for the snapshot.  That is
+     * safe only if the snapshot includes every entry that the node has acknowledged, so require a
+     * snapshot from beyond the end of the log. */
+    if (space_is_stalled(node))
+        return raft_last_index(node->raft) + 1;
+    return statemachine_applied(node->sm) + 1;
 }
 
 static void send_open(struct node *node)
@@ -228,7 +230,7 @@ static void send_open(struct node *node)
     fetch->request = ++node->next_request;
     fetch->asked_ms = node_now(node);
     struct frame frame = { .type = FRAME_SNAPSHOT_OPEN, .request = fetch->request };
-    frame.snapshot_open.applied = last_useless_index(node);
+    frame.snapshot_open.applied = min_useful_index(node) - 1;
     const struct peer *peer = peers_find(node, fetch->from);
     frame.snapshot_open.damaged_checksum = peer != NULL ? peer->damaged_snapshot : 0;
     if (fetch->lacks_space)
@@ -338,16 +340,16 @@ static void request_chunks(struct node *node)
     }
 }
 
-/* Returns true if this node may delete its current state to free disk space for the snapshot that
- * it is fetching.  The node must still have a state, and that state must not be one that has to be
- * kept for the operator (`sets_state_aside`).
- *
- * Deleting the state must not lose an entry that this node has acknowledged.  So the snapshot must
- * reach beyond the end of this node's log: the sender then has all those entries on its disk. */
+/* Returns true if this node may delete its current state, to free disk space for the snapshot that
+ * it is fetching. */
 static bool is_state_dispensable(const struct node *node)
 {
-    return !node->modes.stateless && !node->fetch->sets_state_aside &&
-           node->fetch->info.index > raft_last_index(node->raft);
+    bool must_keep_state = node->fetch->sets_state_aside;
+    if (node->modes.stateless || must_keep_state)
+        return false;
+    /* This node must not lose entries that it has acknowledged.  Those entries are safe on the
+     * sender's disk if the snapshot reaches beyond this node's log. */
+    return node->fetch->info.index > raft_last_index(node->raft);
 }
 
 void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *frame)
@@ -358,22 +360,22 @@ void fetch_on_open_reply(struct node *node, raft_id from, const struct frame *fr
         return;
     uint64_t now = node_now(node);
     if (frame->snapshot_open_reply.file == 0) {
-        /* The sender has no snapshot yet, and asks us to retry after `wait_ms`.  fetch_run repeats
-         * the request at `asked_ms` + `retry_ms`, so backdate `asked_ms` to make that moment `wait`
-         * ms from now. */
+        /* The sender has no snapshot yet, and says how long to wait before asking again. */
         uint64_t retry_ms = timeouts_ms(node, RETRY_TIMEOUTS);
-        uint64_t wait = min_u64(frame->snapshot_open_reply.wait_ms, retry_ms);
+        uint64_t delay_ms = min_u64(frame->snapshot_open_reply.wait_ms, retry_ms);
         if (frame->snapshot_open_reply.wait_ms >= SNAPSHOT_RETRY_MS)
             fetch->source_index++;
         /* fetch_run starts the fetch over if too much time has passed since `progress_ms`.  The
          * delay that the sender asked for must not count toward that timeout, so set `progress_ms`
          * to the end of the delay. */
-        fetch->progress_ms = now + wait;
-        fetch->asked_ms = now - (retry_ms - wait);
+        fetch->progress_ms = now + delay_ms;
+        /* fetch_run repeats a request once it is `retry_ms` old.  Backdate this request, so that it
+         * reaches that age at the end of the delay. */
+        fetch->asked_ms = now - (retry_ms - delay_ms);
         return;
     }
     struct slice bytes = frame->snapshot_open_reply.configuration;
-    if (frame->snapshot_open_reply.info.index <= last_useless_index(node) ||
+    if (frame->snapshot_open_reply.info.index < min_useful_index(node) ||
         (node->modes.stateless && bytes.size == 0) ||
         (bytes.size > 0 && configuration_decode(bytes, &fetch->configuration) != OK)) {
         back_off(node);
@@ -429,11 +431,7 @@ void fetch_on_chunk(struct node *node, raft_id from, const struct frame *frame)
 
 /* ---- jobs that the snapshot store has finished */
 
-/* Offers the verified snapshot to the Raft core, and returns true if it is to be installed.
- * Returns false in these cases:
- *   - This node has meanwhile caught up with the snapshot through the log.
- *   - This node's state has writes that the snapshot lacks, and installing would destroy them.
- *     With `fetch->sets_state_aside` they are safe, because the old state is kept (set_aside.h). */
+/* Offers the verified snapshot to the Raft core.  Returns true if it is to be installed. */
 static bool core_accepts(struct node *node)
 {
     struct fetch *fetch = node->fetch;
@@ -450,7 +448,11 @@ static bool core_accepts(struct node *node)
         .terms = fetch->terms,
         .set_aside = term_history_compare(node, fetch->terms, &fetch->info),
     };
-    bool would_lose_data = source.set_aside.what == SET_ASIDE_STATE && !fetch->sets_state_aside;
+    bool must_keep_old_state = source.set_aside.what == SET_ASIDE_STATE;
+    /* The snapshot store was told at the start of the fetch whether to keep the old state
+     * (`sets_state_aside`).  If the need to keep it has arisen only since, reject the snapshot. */
+    bool would_lose_data = must_keep_old_state && !fetch->sets_state_aside;
+    /* This node may have caught up through the log during the fetch. */
     bool is_newer = fetch->info.index > statemachine_applied(node->sm) &&
                     fetch->info.revision >= statemachine_revision(node->sm);
     if (would_lose_data || !is_newer)
@@ -611,9 +613,9 @@ static uint64_t progress_timeout_ms(const struct node *node)
     return timeouts_ms(node, is_old_leader ? OLD_LEADER_TIMEOUTS : NO_PROGRESS_TIMEOUTS);
 }
 
-/* Returns the time of the next snapshot fetch on a node that has lost its state, or UINT64_MAX if
- * no fetch is planned.  Without a state the node follows no leader, so it must start each fetch by
- * itself. */
+/* Returns when this node should start a snapshot fetch on its own, or UINT64_MAX for never.
+ * Normally a message from the leader triggers a fetch.  But a node that has lost its state file
+ * follows no leader, so it uses this timer. */
 static uint64_t next_attempt_ms(const struct node *node)
 {
     const struct fetch *fetch = node->fetch;
@@ -740,7 +742,7 @@ raft_id fetch_sender(const struct node *node)
 
 void fetch_fini(struct node *node)
 {
-    /* Release only the references in `fetch->chunks`.  A pending SNAPSHOT_WRITE job holds another
-     * reference to its chunk, which the snapshot store releases. */
+    /* This is safe even while a SNAPSHOT_WRITE job is pending, because the job has its own
+     * reference to its chunk. */
     clear_chunks(node->fetch);
 }

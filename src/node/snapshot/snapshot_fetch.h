@@ -14,11 +14,10 @@
 void fetch_start(struct node *node);
 void fetch_fini(struct node *node);
 /* Starts fetching a snapshot from the leader, unless a fetch is running.  Call this each time the
- * Raft core asks for a snapshot (RAFT_FETCH_SNAPSHOT), and each time the disk lacks the space to
- * catch up from the log.
+ * node finds that it cannot catch up from the log (RAFT_FETCH_SNAPSHOT, space_needs_snapshot).
  *
- * Repeated calls show that the snapshot is still needed.  If the calls stop while the node is
- * waiting for the sender to offer a snapshot, the fetch is abandoned. */
+ * Repeated calls show that the snapshot is still needed.  If the calls stop before the leader has
+ * offered a snapshot, the fetch is abandoned. */
 void fetch_wanted(struct node *node);
 void fetch_run(struct node *node);
 uint64_t fetch_deadline(const struct node *node);

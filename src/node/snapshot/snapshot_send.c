@@ -70,8 +70,8 @@ enum {
      * the same follower.  The pause is the time that the creation took, multiplied by this
      * factor. */
     CREATE_PAUSE_FACTOR = 3,
-    /* The node checks for silent followers this many times in each period of IDLE_TIMEOUTS election
-     * timeouts. */
+    /* The interval between checks for silent followers is the idle timeout, idle_ms(), divided by
+     * this number. */
     IDLE_CHECKS = 8,
 };
 
@@ -86,9 +86,9 @@ struct snapshot {
     /* While the snapshot is still being created (FILE_CREATING), only info.index is set.  The
      * finished snapshot will have at least that index. */
     struct snapshot_info info;
-    /* Key versions that were compacted up to this revision are certain to be absent from the
-     * snapshot.  The node had already deleted them from its file when the snapshot was
-     * requested. */
+    /* The revision of the last compaction that had been fully carried out in the state's file when
+     * the snapshot was requested.  The snapshot has none of the values that this compaction
+     * dropped. */
     uint64_t swept;
     /* The encoded cluster configuration at info.index.  It is NULL if the state has not applied any
      * configuration entry from the log. */
@@ -113,22 +113,22 @@ struct receiver {
     struct snapshot *snapshot;
     bool opening; /* True while the receiver waits for its snapshot to be ready. */
     bool wait_logged;
-    /* The log index that decides whether a snapshot is recent enough:
-     *   - For a follower, the snapshot's index must be above `applied`.  The follower sends this
-     *     value in its request, and normally sends its own applied index.
-     *   - For a backup, the snapshot's index must be at least `applied`.  The value is this node's
-     *     applied index at the time of the request. */
+    /* For a follower, the applied index that it sent in its request.  The snapshot must go beyond
+     * that index.
+     *
+     * For a backup, this node's applied index at the time of the request.  The snapshot must reach
+     * that index, to include all earlier writes. */
     raft_index applied;
-    /* For a backup, the revision up to which the history had been compacted when the client asked
-     * for the backup.  The backup must not contain the compacted values, which may be deleted
-     * secrets.  But those values stay in the state's file for a while, so the backup waits until
-     * they are gone from the file. */
+    /* For a backup, the revision up to which the history was compacted at the time of the request.
+     * An operator may compact in order to erase a secret, so the backup must not contain the
+     * compacted values. */
     uint64_t compacted;
     uint64_t max_size; /* The largest snapshot that the follower can store, or 0 for no limit. */
     uint64_t request, last_contact_ms, begun_ms;
-    /* True if the follower's log already reached the snapshot's index when the transfer began. Such
-     * a follower fetches the snapshot to repair its state. */
-    bool has_entries;
+    /* True if the follower already had the snapshot's log entries when the transfer began.  A
+     * transfer normally ends once the follower has those entries.  This one must go on, because the
+     * follower may be replacing a damaged state. */
+    bool had_entries_at_start;
     bool complete; /* True once the last chunk has been sent to the follower. */
     uint64_t read; /* How many bytes were sent in this transfer. */
     /* The offset at which the furthest chunk sent so far ends.  It is larger than `read` if the
@@ -294,13 +294,18 @@ static bool has_entries(const struct node *node, const struct receiver *receiver
            progress.match >= receiver->snapshot->info.index;
 }
 
+static bool has_caught_up_from_log(const struct node *node, const struct receiver *receiver)
+{
+    return !receiver->had_entries_at_start && has_entries(node, receiver);
+}
+
 /* Tells the follower or the backup's client that its snapshot is ready to be read. */
 static void open_snapshot(struct node *node, struct receiver *receiver)
 {
     receiver->opening = false;
     receiver->snapshot->used_ms = receiver->last_contact_ms = receiver->begun_ms = node_now(node);
     if (receiver->follower != 0) {
-        receiver->has_entries = has_entries(node, receiver);
+        receiver->had_entries_at_start = has_entries(node, receiver);
         reply_opened(node, receiver);
         return;
     }
@@ -333,46 +338,49 @@ static bool fits(const struct receiver *receiver, uint64_t size)
     return receiver->max_size == 0 || size <= receiver->max_size;
 }
 
-/* Whether `receiver`, a follower or a backup, can use this snapshot, which may still be under
- * construction.
- *
- * A backup needs a snapshot whose rows are validated, and that is at least as recent as the backup
- * request.
- *
- * A follower needs a snapshot that is ahead of the follower's state and fits on the follower's
- * disk.  This node's log must also still have the entries that follow the snapshot. */
+/* Returns true if `receiver` can use this snapshot, which may still be under construction. */
 static bool is_usable_by(const struct node *node, const struct snapshot *snapshot,
                          const struct receiver *receiver)
 {
     bool ready = snapshot->state == FILE_READY;
     if (snapshot->damaged || (!ready && snapshot->state != FILE_CREATING))
         return false;
-    if (receiver->follower == 0)
-        return snapshot->job.checks != NULL && snapshot->info.index >= receiver->applied &&
-               snapshot->swept >= receiver->compacted;
-    return !ready ||
-           (snapshot->info.index + 1 >= raft_first_index(node->raft) &&
-            snapshot->info.index > receiver->applied && fits(receiver, snapshot->info.space));
+    bool is_backup = receiver->follower == 0;
+    if (is_backup) {
+        bool are_rows_validated = snapshot->job.checks != NULL;
+        bool is_recent_enough = snapshot->info.index >= receiver->applied;
+        bool are_compacted_values_gone = snapshot->swept >= receiver->compacted;
+        return are_rows_validated && is_recent_enough && are_compacted_values_gone;
+    }
+    /* Assume that an unfinished snapshot will do.  The checks below need its final index and
+     * size. */
+    if (!ready)
+        return true;
+    bool log_has_later_entries = snapshot->info.index + 1 >= raft_first_index(node->raft);
+    bool is_ahead_of_follower = snapshot->info.index > receiver->applied;
+    return log_has_later_entries && is_ahead_of_follower && fits(receiver, snapshot->info.space);
 }
 
 /* Returns the lowest log index at which a snapshot for a follower may be taken.
  *
- * A snapshot is sent with the cluster configuration that was in effect at its index, so this node
- * must still know that configuration.  The oldest one that it knows is `at[0]`, the last one
- * applied.  But if a newer configuration is committed, the node is about to apply it and forget
- * `at[0]`.  So if the latest configuration is committed, return its index instead.  This case is
- * common: a new member asks for a snapshot right after the change that added it. */
-static raft_index configuration_index(const struct node *node)
+ * A snapshot is sent together with the cluster configuration at its index.  The state machine keeps
+ * only the last configuration that it has applied, so the snapshot must not precede that one. */
+static raft_index min_snapshot_index(const struct node *node)
 {
     raft_index latest = configs_last_index(node);
-    return latest <= node->commit ? latest : node->configs->at[0].index;
+    /* A committed configuration is about to be applied, so the snapshot must not precede it
+     * either. */
+    if (latest <= node->commit)
+        return latest;
+    raft_index last_applied_configuration = node->configs->at[0].index;
+    return last_applied_configuration;
 }
 
 /* Returns true if the state's file is recent enough to make a snapshot for `receiver`.  A snapshot
  * is read from that file, so it lacks the changes that have not been flushed yet.
  *
- * For a follower, the file must be ahead of what the follower has applied, and must include the
- * configuration entry at configuration_index().
+ * For a follower, the file must be ahead of what the follower has applied, and must reach
+ * min_snapshot_index().
  *
  * For a backup, the file must include everything that this node had applied when the client asked.
  * The key versions that were compacted by then must also be gone from the file. */
@@ -380,7 +388,7 @@ static bool is_flushed_for(const struct node *node, const struct receiver *recei
 {
     raft_index durable = statemachine_durable_index(node->sm);
     if (receiver->follower != 0)
-        return durable > receiver->applied && durable >= configuration_index(node);
+        return durable > receiver->applied && durable >= min_snapshot_index(node);
     return node_has_flushed(node, receiver->applied, receiver->compacted) &&
            (durable > 0 || !statemachine_has_unflushed(node->sm));
 }
@@ -397,9 +405,9 @@ static void evict_stalled_backup(struct node *node, struct receiver *backup)
                  "its client has stopped reading, and another is waiting");
 }
 
-/* Frees a snapshot slot for a waiting backup.  Picks one snapshot whose backup clients have all
- * stopped reading, and ends their backups, which frees that snapshot.  `taken` has bit i set if a
- * backup uses s->files[i]. */
+/* Makes room for a new snapshot: finds a snapshot whose backup clients have all stopped reading,
+ * and ends their backups.  `taken` has bit i set if a backup uses the snapshot
+ * node->sender->files[i]. */
 static void free_stalled_snapshot(struct node *node, unsigned taken)
 {
     struct snapshot_sender *s = node->sender;
@@ -433,8 +441,9 @@ static unsigned files_of_backups(const struct snapshot_sender *s)
     return files;
 }
 
-/* Assigns a snapshot to the follower or backup. Prefers a snapshot that is ready, then one that is
- * being created, and otherwise starts a new one. Returns false if none of that is possible now. */
+/* Chooses the snapshot that `receiver` will download.  Prefers a snapshot that is ready, then one
+ * that is being created, and otherwise starts a new one.  Returns false if none of that is possible
+ * now. */
 static bool choose_snapshot(struct node *node, struct receiver *receiver)
 {
     struct snapshot *files = node->sender->files, *chosen = NULL, *slot = NULL;
@@ -458,9 +467,8 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         return false;
     }
     if (chosen == NULL) {
-        /* No existing snapshot suits this receiver, so try to create one.  Delete the unused
-         * snapshots to free slots in `files`.  The deletion runs in the background, so if `files`
-         * is full now (`slot` is NULL), the receiver has to try again later. */
+        /* A new snapshot is needed.  Delete the unused ones to make room.  The deletion runs in the
+         * background, so only a later call can use that room. */
         sender_drop_unused(node);
         const struct peer *peer = peers_find(node, receiver->follower);
         bool paused = peer != NULL && node_now(node) < peer->next_snapshot_ms;
@@ -500,7 +508,7 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
             s->files[i].info.checksum == frame->snapshot_open.damaged_checksum)
             s->files[i].damaged = true;
     raft_index useful = min_u64(frame->snapshot_open.applied, saturating_sub(node->commit, 1)) + 1;
-    node_demand_flush(node, max_u64(configuration_index(node), useful), 0);
+    node_demand_flush(node, max_u64(min_snapshot_index(node), useful), 0);
     if (receiver == NULL)
         receiver = find_follower(s, 0);
     if (receiver != NULL) {
@@ -512,11 +520,9 @@ void sender_on_open(struct node *node, raft_id from, const struct frame *frame)
                                        .applied = frame->snapshot_open.applied,
                                        .max_size = frame->snapshot_open.max_size };
         if (choose_snapshot(node, receiver)) {
-            /* The follower may have restarted its fetch only because this node's disk is slow.  The
-             * disk reads for its earlier chunk requests are then still queued, tagged with the old
-             * `receiver->number`.  With a new number, those chunks would be discarded and read
-             * again, which would load the slow disk even more.  So keep the old number if the
-             * snapshot is the same. */
+            /* If this node's disk is slow, the follower may time out and reopen the same snapshot
+             * while its chunks are still being read.  Those reads are tagged with the old transfer
+             * number.  Keep that number, so that the chunks are not discarded and read again. */
             if (receiver->snapshot == before.snapshot)
                 receiver->number = before.number;
             return;
@@ -796,7 +802,7 @@ void sender_job_done(struct node *node, struct snapshot_job *job)
 static bool is_gone(const struct node *node, const struct receiver *receiver, uint64_t now)
 {
     return now >= receiver->last_contact_ms + idle_ms(node) ||
-           (!receiver->has_entries && has_entries(node, receiver)) ||
+           has_caught_up_from_log(node, receiver) ||
            configuration_slot(configs_current(node), receiver->follower) < 0;
 }
 

@@ -9,12 +9,12 @@
 
 #include <holdfast/arithmetic.h>
 
-/* GROWTH_DIVISOR: when a transfer's rate limit is raised, it grows by 1/GROWTH_DIVISOR.
- *
- * BURST_US: the rate limit gives each chunk a time at which it is due.  Timers may fire a
- * millisecond late, and these delays would add up and slow the transfer down.  So after a delay,
- * the next chunks are due sooner.  They make up for at most BURST_US of delay. */
-enum { GROWTH_DIVISOR = 8, BURST_US = 2000 };
+enum {
+    GROWTH_DIVISOR = 8, /* Raising the rate limit adds 1/GROWTH_DIVISOR of its value. */
+    /* A transfer that is behind its schedule may catch up by at most this much time.  Without
+     * catching up, timers that fire late would keep the transfer below its rate limit. */
+    BURST_US = 2000,
+};
 
 void transfer_pace_update(struct transfer_pace *pace, uint64_t now_us, uint64_t commits,
                           uint64_t commits_us, bool is_transferring)

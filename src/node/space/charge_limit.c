@@ -1,6 +1,8 @@
-/* charge_limit.c - runs the leader's side of disk space management.  It collects the leader's
- * information about space, passes it to space_decide.c, and carries out the decisions.  All policy
- * is in space_decide.c. */
+/* charge_limit.c - on the leader, limits writes to what a majority of the voters can store.  The
+ * limit applies to the total of the writes' *charges*, which are their worst-case sizes on disk.
+ *
+ * This file collects the members' reports of free disk space.  It then admits, delays or refuses
+ * each write, according to the policy in space_decide.c. */
 #include "charge_limit.h"
 
 #include "../health/leadership.h"
@@ -60,8 +62,9 @@ static uint64_t stored_bytes(const struct node *node)
     return space_last_sample(node)->state.used_bytes + statemachine_unsaved_bytes(node->sm);
 }
 
-/* A new leader sees every member as down until the member's first answer arrives.  So a member
- * counts as down here only after it has had that status for a whole commit timeout. */
+/* Returns true if the member has been down for a whole timeout.  A shorter time proves nothing,
+ * because health_of on a new leader reports every member as down until it has heard from that
+ * member. */
 static bool is_down(const struct node *node, raft_id id)
 {
     return health_of(node, id) == HEALTH_DOWN &&
@@ -196,16 +199,22 @@ struct blob *charge_limit_next_command(const struct node *node)
 
 /* ---- the history */
 
+static bool knows_space_of_all_voters(const struct node *node)
+{
+    const struct charge_limit *limit = node->charge_limit;
+    return limit->quorum.is_known && limit->has_all_reports &&
+           limit->configuration_index == configs_last_index(node);
+}
+
 uint64_t charge_limit_lacking_bytes(const struct node *node)
 {
     const struct charge_limit *limit = node->charge_limit;
     uint64_t needed = max_u64(limit->need.free_bytes, limit->waiter_bytes);
     uint64_t lacking = saturating_sub(needed, limit->quorum.with_leader.free_bytes);
-    /* A compaction cannot be undone, so do not ask for one on incomplete information.  A voter that
-     * has not been counted yet may have enough space to complete a majority.  That can be a voter
-     * whose report is still missing, or one that was added after `limit->quorum` was computed. */
-    if (lacking == 0 || !limit->quorum.is_known || !limit->has_all_reports ||
-        limit->configuration_index != configs_last_index(node))
+    /* A nonzero result makes the caller discard history, which cannot be undone.  So return 0 until
+     * the free space of every live voter is known: one of them may have enough to complete a
+     * majority. */
+    if (lacking == 0 || !knows_space_of_all_voters(node))
         return 0;
     struct leader_facts leader = leader_facts(node);
     if (space_decide_others_suffice(&leader, needed) && leadership_has_successor(node))

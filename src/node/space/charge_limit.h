@@ -22,13 +22,14 @@ void charge_limit_start(struct node *node);
  * disk space for that write on this node. */
 void charge_limit_on_report(struct node *node, raft_id from, const struct frame *frame);
 
-/* On the leader, computes the free disk space that a majority of the voters has, from their latest
- * status reports.  Call it in each loop iteration, before writes are admitted. */
+/* On the leader, recomputes from the members' reports how much a majority of the voters can still
+ * store.  The functions below use the result.  Call this in each loop iteration, before writes are
+ * admitted. */
 void charge_limit_run(struct node *node);
 
-/* Returns a COMMAND_LIMITS for the leader to propose, or NULL if the limits that are already in the
- * log need no update.  The command tells all nodes how much data may be written, according to the
- * disk space and the quota.  The caller owns the command. */
+/* Returns a command (COMMAND_LIMITS) that tells all nodes how much data may be written, according
+ * to the disk space and the quota.  Returns NULL if the last such command needs no update.  The
+ * caller owns the command, and should propose it. */
 struct blob *charge_limit_next_command(const struct node *node);
 
 /* Returns true if a majority of the voters has allocated enough disk space for the write `op`.
@@ -45,15 +46,14 @@ enum space_outcome { SPACE_ADMITTED, SPACE_AWAITED, SPACE_REFUSED };
 enum space_outcome charge_limit_request_space(struct node *node, const struct op *op,
                                               uint64_t pending_charge);
 
-/* Returns how many bytes of free space are lacking for a write that is waiting or was recently
- * refused.  The leader should compact the history to free that much.  Returns 0 if there is no such
- * write, or if a majority has enough space.  Also returns 0 if only a majority without the leader
- * has enough, and another member can take over as leader. */
+/* Returns how many bytes the leader should free by compacting the history, so that a waiting or
+ * recently refused write fits.  Returns 0 if there is no such write, or if the write already fits.
+ * Also returns 0 if handing the leadership to another member would make the write fit. */
 uint64_t charge_limit_lacking_bytes(const struct node *node);
 
-/* In a cluster of two data nodes and a witness (a voter without data), returns the free space of
- * the data node that has less.  Returns UINT64_MAX in any other cluster, and while the other data
- * node is down or lags behind. */
+/* Returns how many more bytes can be stored on both data nodes, in a cluster of two data nodes and
+ * a witness (a voter without data).  Beyond that amount, writes would have only one copy.  Returns
+ * UINT64_MAX in any other cluster, and while either data node is down or lags behind. */
 uint64_t charge_limit_copies_free_bytes(const struct node *node);
 
 #endif

@@ -28,7 +28,7 @@ static struct snapshot_facts snapshot_facts(const struct node *node,
         .size = space->size,
         .pinned_bytes = sample->state.space.pinned_bytes,
         .pinned_at_start_bytes = space->pinned_at_start_bytes,
-        .is_file_replaced = space->replacements != state_replacements(node),
+        .is_file_replaced = space->file_generation != state_replacements(node),
         .file_bytes = space->file_bytes,
         .free_bytes = sample->report.free_bytes,
         .is_tight = sample->is_tight,
@@ -39,7 +39,7 @@ static struct snapshot_facts snapshot_facts(const struct node *node,
 struct snapshot_space snapshot_space_begin(const struct node *node)
 {
     return (struct snapshot_space){
-        .replacements = state_replacements(node),
+        .file_generation = state_replacements(node),
         .file_bytes = space_last_sample(node)->state.space.allocated_bytes,
     };
 }
@@ -59,10 +59,8 @@ void snapshot_space_on_created(struct node *node, struct snapshot_space *space,
 void snapshot_space_run(struct node *node, struct snapshot_space *space)
 {
     struct snapshot_facts facts = snapshot_facts(node, space);
-    /* The snapshot is read from the state file, which may grow, so update `file_bytes` from the
-     * latest sample.  Stop updating once a defragmentation or an installed snapshot has replaced
-     * that file.  The samples then measure the new file, while this snapshot still reads the old
-     * one. */
+    /* Track the growth of the state file from which this snapshot is read.  If that file has been
+     * replaced, the node's measurements describe the new file, so ignore them. */
     if (!facts.is_file_replaced) {
         uint64_t allocated_bytes = space_last_sample(node)->state.space.allocated_bytes;
         space->file_bytes = max_u64(space->file_bytes, allocated_bytes);

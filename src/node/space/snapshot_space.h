@@ -18,14 +18,13 @@
 struct snapshot_space {
     enum snapshot_hold held;
     uint64_t size;
-    /* The node counts how many times an installed snapshot or a defragmentation has replaced the
-     * state's file.  This is the count at the time when this outgoing snapshot was requested.  If
-     * the node's count is higher now, this snapshot is reading a file that has since been
-     * replaced. */
-    uint64_t replacements;
-    uint64_t file_bytes; /* The size of the state file that the snapshot reads. */
-    /* The bytes of free pages that LMDB could not reuse because of open read transactions, measured
-     * when the snapshot became ready. */
+    /* The generation of the state's file when this snapshot was requested.  The generation grows
+     * each time the file is replaced, for example by a defragmentation. */
+    uint64_t file_generation;
+    uint64_t file_bytes; /* The size of the LMDB file from which this snapshot is taken. */
+    /* Open read transactions *pin* freed pages: LMDB cannot reuse them.  This many bytes were
+     * already pinned when the snapshot was created.  It is the baseline for measuring how much the
+     * transfer adds. */
     uint64_t pinned_at_start_bytes;
     struct snapshot_job spool;
 };

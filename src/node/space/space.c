@@ -143,16 +143,13 @@ const struct space_sample *space_sample_now(struct node *node)
     }
     sample_log(node);
     sample_state(node);
-    /* If this node has no space to apply entries, it reports 0 bytes free for both its state
-     * (`free_bytes`) and its log (`entry_bytes`).  The leader then does not count on this node when
-     * it checks whether a majority has space for a write.
-     *
-     * The exception is `logs_only`, which is set if no majority exists without this node.  The node
-     * then reports its log's real free space.  With 0, the cluster could not even commit a
-     * delete. */
     if (node_is_out_of_space(node)) {
+        /* Keep the leader from counting this node among those that have space for a write. */
         sample->report.free_bytes = 0;
-        if (!node->modes.logs_only)
+        bool is_needed_for_majority = node->modes.logs_only;
+        /* Report the log as full too, unless there is no majority without this node.  In that case
+         * even the deletes that would free space need this node's log in order to commit. */
+        if (!is_needed_for_majority)
             sample->report.entry_bytes = 0;
     }
     space_alarm_on_sample(&space->alarm, node, sample);
@@ -271,9 +268,9 @@ bool space_reserve_for_log(struct node *node, uint64_t bytes)
     const struct store_space *file = &space->sample.log.space;
     /* The entries may leave most of their last page empty, so count one extra page. */
     bytes += file->page_bytes;
-    /* Between measurements, the free space is estimated by subtracting `appended_bytes`.  But an
-     * old read transaction can keep LMDB from reusing freed pages (`pinned_bytes`).  Each commit
-     * then uses more space than the estimate assumes, so measure before every append. */
+    /* The estimate `appended_bytes` assumes that LMDB reuses freed pages.  While an old read
+     * transaction prevents that (`pinned_bytes` > 0), the estimate is too low, so measure the real
+     * free space before every append. */
     bool is_sample_outdated =
         space->appended_bytes >= space_budget_step(file) || file->pinned_bytes > 0;
     if (is_sample_outdated || !log_can_append(space, bytes))

@@ -2,15 +2,16 @@
  * worked example.  The code in this directory works in three steps:
  *
  *   1. space_measure.c measures the log, the state and the disk.
- *   2. space_budget.c computes this node's free space, and space_quorum.c that of a majority.
+ *   2. space_budget.c computes this node's free space.  space_quorum.c computes how much data
+ *      a majority of the voters can still store.
  *   3. space_decide.c decides what to do: accept a write, make it wait or refuse it, compact
  *      the history, or hand over the leadership.
  *
  * Steps 2 and 3 are pure functions.  These files act on the results:
  *
- *   space.c            on every node: allocates blocks, and limits what is logged and applied
+ *   space.c            on every node: allocates disk blocks, and holds back entries that do not fit
  *   space_alarm.c      on every node: informs the operator
- *   charge_limit.c     on the leader: admits writes, and records a write limit in the Raft log
+ *   charge_limit.c     on the leader: admits only the writes that a majority can store
  *   snapshot_space.c   on a node that sends a snapshot: keeps the transfer from filling the disk
  *
  * In these files, the *charge* of a write is the most bytes that it can add to the state's file. */
@@ -46,7 +47,6 @@ const struct space_sample *space_sample_now(struct node *node);
 /* Measures the space again before a status request is answered.  The last measurement may be
  * outdated, because some file systems free the space of a removed file only after a delay. */
 void space_refresh(struct node *node);
-/* Fills in the members of *out that concern space and the quota. */
 void space_status(const struct node *node, struct node_status *out);
 
 /* Asks this node to allocate disk blocks for a write that is waiting for space.  `charge` is an
@@ -59,16 +59,17 @@ void space_note_refusal(struct node *node);
 
 /* ---- the state */
 
-/* Returns how much of the processor time budget `work` the state machine may use.  The more work it
- * does, the more changes it makes, so the budget is lowered until those changes are certain to fit
- * on the disk.  `entry_bytes` is the size of the log entry to be applied, or 0 if the work is to
- * delete compacted history. */
+/* Keeps the state machine from changing more rows than the disk has space for.  `work` is the state
+ * machine's budget of processor time, in units of about 50 ns.  Returns `work`, lowered if
+ * necessary so that the budget runs out before the disk space does.
+ *
+ * `entry_bytes` is the size of the log entry to be applied, whose values need disk space too.  Pass
+ * 0 when deleting compacted history. */
 uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry_bytes);
 /* Returns true if the write buffer should be flushed now in order to free disk space. */
 bool space_wants_flush(const struct node *node);
-/* Returns true if this node is *stalled*: it has no space to store or to apply committed entries.
- * For example, members with larger disks may have committed more than this node can hold.  Or an
- * old read transaction may keep this node from reusing its free pages. */
+/* Returns true if this node has no disk space to store or to apply committed entries.  That can
+ * happen if members with larger disks have committed more than this node can hold. */
 bool space_is_stalled(const struct node *node);
 /* Returns true if this node should ask for a snapshot, because it has lacked the disk space for
  * committed entries for several seconds.  Later entries may delete keys, but the node is stuck

@@ -34,14 +34,14 @@ enum {
 /* ---- the alarm for the disk */
 
 /* Returns the pid of a process whose open read transaction is causing a shortage of space, or 0 if
- * there is none.  A read transaction "pins" freed pages, so LMDB cannot reuse them.  A process
- * counts as the cause if it pins more bytes of the log or of the state than that store still has
- * free. */
+ * there is none.  A read transaction "pins" freed pages, so LMDB cannot reuse them. */
 static long pinning_process(const struct space_sample *sample)
 {
-    if (sample->log.space.pinned_bytes > sample->report.entry_bytes)
+    uint64_t log_free_bytes = sample->report.entry_bytes;
+    uint64_t state_free_bytes = sample->report.free_bytes;
+    if (sample->log.space.pinned_bytes > log_free_bytes)
         return sample->log.space.pinned_by;
-    if (sample->state.space.pinned_bytes > sample->report.free_bytes)
+    if (sample->state.space.pinned_bytes > state_free_bytes)
         return sample->state.space.pinned_by;
     return 0;
 }
@@ -124,14 +124,12 @@ void space_alarm_on_new_state(struct space_alarm *alarm)
 
 static bool is_disk_low(const struct space_sample *sample, const struct state_account *account)
 {
-    /* The disk counts as low if the current keys fill over 80% of the space available to them,
-     * which is `keys_bytes` plus the free space.  That is the same as: free space < keys_bytes /
-     * 4. */
     uint64_t keys_bytes = account->data_bytes + account->durable.prepaid;
+    /* Warn if less than 1/LOW_DIVISOR of the total is free, where total = keys_bytes + free
+     * space. */
     uint64_t warn_below = max_u64(keys_bytes / (LOW_DIVISOR - 1), DISK_RESERVE_BYTES);
-    /* The disk also counts as low if the file system has less than LOG_LEAVES_DISK_BYTES free, even
-     * if there is still unused space inside the node's files.  The node never takes those last
-     * bytes itself, so their loss means that another program is filling the disk. */
+    /* This node's own writes always leave LOG_LEAVES_DISK_BYTES free.  If less is free, another
+     * program is filling the disk. */
     bool is_disk_exhausted = store_usable_disk_bytes(&sample->state.space) < LOG_LEAVES_DISK_BYTES;
     return sample->report.free_bytes < warn_below || is_disk_exhausted;
 }

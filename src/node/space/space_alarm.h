@@ -24,10 +24,12 @@ struct space_alarm {
     uint64_t low_ms;
     uint64_t next_disk_warning_ms, next_quota_warning_ms;
 
-    /* `refused_quota` is nonzero while the quota counts as used up.  When the quota refuses a
-     * write, these fields record the quota and the size of the data (at most the quota).  Once the
-     * data shrinks below that size or the quota changes, `refused_quota` is reset to 0. */
-    uint64_t refused_quota, refused_data_bytes;
+    /* The value of the quota when a write was last refused for exceeding it, or 0.  Reset to 0 when
+     * the quota changes, or the data shrinks below `refused_data_bytes`. */
+    uint64_t refused_quota;
+    /* After the quota has caused a write to be refused, the quota counts as used up until the data
+     * shrinks below this size. */
+    uint64_t refused_data_bytes;
     /* True if this node has logged a warning that its --quota differs from the leader's, and the
      * two still differ. */
     bool quotas_differ;

@@ -50,20 +50,20 @@ static uint64_t capacity(const struct store_space *file, uint64_t disk_left_byte
     return file->allocated_bytes + growth(file, disk_left_bytes);
 }
 
-/* Returns the size to which the file should be preallocated now, or 0 to leave it as it is.  The
- * size is `needed_bytes` plus a margin.  The margin grows with `recent_bytes`, which is about what
- * was written in the last two seconds.  To keep allocations few and large, the result is 0 while at
- * least half of the margin is still allocated. */
+/* Returns the size to which the file should be preallocated now: `needed_bytes` plus a margin.
+ * Returns 0 to leave the file as it is.  `recent_bytes` is about what was written in the last two
+ * seconds. */
 static uint64_t allocation(const struct store_space *file, uint64_t needed_bytes,
                            uint64_t recent_bytes, uint64_t disk_left_bytes)
 {
     uint64_t disk_share = growth(file, DISK_RESERVE_BYTES) / AHEAD_DISK_DIVISOR;
-    uint64_t ahead = pages(file, AHEAD_PAGES_MIN) + min_u64(recent_bytes, disk_share);
-    ahead = min_u64(ahead, pages(file, AHEAD_PAGES_MAX));
-    bool is_far_enough_ahead = file->allocated_bytes >= needed_bytes + ahead / 2;
-    if (is_far_enough_ahead || growth(file, disk_left_bytes) == 0)
+    uint64_t margin = pages(file, AHEAD_PAGES_MIN) + min_u64(recent_bytes, disk_share);
+    margin = min_u64(margin, pages(file, AHEAD_PAGES_MAX));
+    /* To keep allocations few and large, wait until half of the margin is used up. */
+    bool has_half_of_margin = file->allocated_bytes >= needed_bytes + margin / 2;
+    if (has_half_of_margin || growth(file, disk_left_bytes) == 0)
         return 0;
-    return min_u64(needed_bytes + ahead, capacity(file, disk_left_bytes));
+    return min_u64(needed_bytes + margin, capacity(file, disk_left_bytes));
 }
 
 /* ---- the log */
@@ -97,16 +97,15 @@ struct log_budget space_budget_log(const struct log_facts *facts)
     uint64_t reserve = pages(file, LOG_RESERVE_PAGES);
     uint64_t occupied = reserve + facts->used_bytes + facts->unwritten_bytes;
     uint64_t needed = occupied + facts->demand.wanted_bytes + facts->batch_bytes;
-    /* The disk's last 16 MiB are a reserve.  The log may use most of that reserve for new entries,
-     * but none of it to keep old entries. */
-    uint64_t capacity_for_new = capacity(file, LOG_LEAVES_DISK_BYTES);
-    uint64_t capacity_for_old = capacity(file, DISK_RESERVE_BYTES);
-    uint64_t entry_bytes = saturating_sub(capacity_for_new, reserve + unreclaimable_bytes(facts));
+    uint64_t max_file_bytes = capacity(file, LOG_LEAVES_DISK_BYTES);
+    /* The log drops old entries to keep its file below this size. */
+    uint64_t preferred_max_bytes = capacity(file, DISK_RESERVE_BYTES);
+    uint64_t entry_bytes = saturating_sub(max_file_bytes, reserve + unreclaimable_bytes(facts));
     return (struct log_budget){
         .appendable_bytes = saturating_sub(file->allocated_bytes, occupied + file->pinned_bytes),
         .entry_bytes = entry_bytes,
-        .free_bytes = saturating_sub(capacity_for_old, facts->used_bytes),
-        .is_short = needed + capacity_for_old / LOG_SPARE_DIVISOR > capacity_for_old,
+        .free_bytes = saturating_sub(preferred_max_bytes, facts->used_bytes),
+        .is_short = needed + preferred_max_bytes / LOG_SPARE_DIVISOR > preferred_max_bytes,
         .is_full = entry_bytes < space_budget_step(file),
         .allocate_bytes = allocation(file, needed + file->pinned_bytes, facts->demand.recent_bytes,
                                      LOG_LEAVES_DISK_BYTES),
@@ -116,21 +115,19 @@ struct log_budget space_budget_log(const struct log_facts *facts)
 /* ---- the state */
 
 enum {
-    /* A flush of the state must leave this many bytes of the disk free for the log.  New writes
-     * must leave all of DISK_RESERVE_BYTES free, but a flush may use half of that reserve.  A node
-     * that is slightly short of space can then still apply committed entries. */
+    /* A flush must leave this much of the disk free for the log.  A flush may use the other half of
+     * the reserve, so that a nearly full node can still apply committed entries. */
     FLUSH_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
     /* On a copy-on-write file system, blocks that the store has preallocated are no guarantee of
      * space: after a file system snapshot, overwriting them needs new blocks.  So new data must
      * also fit into the disk's free space, with this many bytes left over. */
     COPY_ON_WRITE_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* A client's transaction stops as soon as it runs out of space.  `wanted_bytes` is what it
-     * needed up to that point, and the whole transaction may need more.  So the node allocates
-     * WANTED_FACTOR * `wanted_bytes`, which lets a large transaction succeed after few attempts. */
+    /* If a transaction runs out of space after writing N bytes, it is rolled back and retried.  It
+     * may need more than N bytes in total.  So the state's file grows by WANTED_FACTOR * N, which
+     * lets even a large transaction succeed after few retries. */
     WANTED_FACTOR = 2,
-    /* If the state has fewer free pages than this, a burst of writes could soon fill it.  Its space
-     * then counts as tight: the node deletes compacted history and unused snapshots at once,
-     * instead of gradually. */
+    /* With less free space than this, a burst of writes could soon fill the state file.  The node
+     * then hurries to reclaim space (`is_tight`). */
     TIGHT_PAGES = AHEAD_PAGES_MAX,
 };
 
@@ -150,10 +147,9 @@ struct state_budget space_budget_state(const struct state_facts *facts)
     uint64_t occupied = unusable + state_reserve(facts);
     uint64_t capacity_bytes = capacity(file, DISK_RESERVE_BYTES);
     uint64_t free_bytes = saturating_sub(capacity_bytes, occupied);
-    /* `charged` is a running total of the worst-case sizes of all writes, and `charge_limit` is how
-     * high it may rise before the file is full.  For example, if the total was 1000 at the last
-     * flush, and 200 allocated bytes are not occupied, the limit is 1200.  If `occupied` exceeds
-     * `allocated_bytes` by 50, the limit is 950. */
+    /* `charged` counts the bytes of all writes ever made, and `charge_limit` is how high that
+     * counter may go.  If the counter stood at 900 MB at the last flush, and the file has 100 MB
+     * allocated but not occupied, the limit is 1000 MB. */
     uint64_t charge_limit =
         saturating_sub(facts->flushed.charged + file->allocated_bytes, occupied);
     if (file->copies_on_write) {
@@ -204,23 +200,21 @@ enum {
     PAGES_AFTER_SPLIT = 2,
 };
 
-/* Returns the most space in the state's file that flushing `part` can use up.  `part` describes one
- * of the write buffer's two parts: the one that takes new changes, or the one that is being
- * flushed. */
-static uint64_t largest_flush(const struct state_stats *state, const struct buffer_usage *part)
+/* Returns an upper bound on the space that the buffered `changes` will take in the state file when
+ * they are flushed. */
+static uint64_t largest_flush(const struct state_stats *state, const struct buffer_usage *changes)
 {
-    uint64_t copied_for_rows = pages(&state->space, STATE_ROW_REWRITE_PAGES * part->segments);
+    uint64_t copied_for_rows = pages(&state->space, STATE_ROW_REWRITE_PAGES * changes->segments);
     uint64_t copied_at_most = PAGES_AFTER_SPLIT * state->used_bytes;
-    return part->charge + min_u64(copied_for_rows, copied_at_most);
+    return changes->charge + min_u64(copied_for_rows, copied_at_most);
 }
 
 uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_bytes,
                            const struct buffer_facts *buffer, uint64_t entry_bytes)
 {
     uint64_t buffered = largest_flush(state, &buffer->open) + largest_flush(state, &buffer->sealed);
-    /* Estimate the space for the values that the log entry will store.  The values are no larger
-     * than the entry.  Nor can they exceed `chargeable_bytes`, because the state machine refuses
-     * writes beyond that amount. */
+    /* Leave space for the values in the log entry that is about to be applied.  They take at most
+     * `chargeable_bytes`, because the state machine refuses a write that needs more. */
     uint64_t values = min_u64(entry_bytes, buffer->chargeable_bytes);
     uint64_t left_pages = entry_bytes > 0 ? ENTRY_MARGIN_PAGES : SWEEP_MARGIN_PAGES;
     uint64_t spare =
@@ -228,11 +222,13 @@ uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_b
     return spare / pages(&state->space, STATE_ROW_REWRITE_PAGES);
 }
 
-/* The worst case is a command of the maximum size that also writes a new version of every stored
- * key, as a revert of all keys can.  Each byte of that data may take up to CHARGE_PER_BYTE_MAX
- * bytes on disk, because keys are stored in several tables, whose pages may be half empty. */
 uint64_t space_budget_largest_charge(uint64_t stored_bytes)
 {
+    /* A byte of data can take this many bytes on disk, because keys are stored in several tables,
+     * whose pages may be half empty. */
     enum { CHARGE_PER_BYTE_MAX = 16 };
-    return CHARGE_PER_BYTE_MAX * (COMMAND_SIZE_MAX + stored_bytes);
+    /* A command can write more than its own size.  For example, a revert to an earlier revision may
+     * write every stored value again. */
+    uint64_t largest_write_bytes = COMMAND_SIZE_MAX + stored_bytes;
+    return CHARGE_PER_BYTE_MAX * largest_write_bytes;
 }

@@ -50,8 +50,7 @@ struct log_budget {
     /* True if space is so short that the log should drop every entry whose changes are already
      * flushed to the state's file. */
     bool is_short;
-    /* True if the log counts as full, because the largest entry that it could take (`entry_bytes`)
-     * is smaller than space_budget_step. */
+    /* True if the log has almost no room for new entries, even after dropping its old ones. */
     bool is_full;
     /* The size to which the file should grow; 0 if it need not or cannot. */
     uint64_t allocate_bytes;
@@ -67,18 +66,16 @@ struct state_budget {
      * reused while LMDB read transactions are open. */
     uint64_t occupied_bytes;
     uint64_t capacity_bytes; /* The size that the state file could reach on this disk. */
-    /* Each write is charged the most bytes that it can add to the state file, and the state keeps a
-     * running total of those charges.  This is how high the total may rise before the file's
-     * allocated disk blocks could run out.  The node reports this limit to the leader. */
+    /* A ceiling for the state machine's counter `charged`, which sums the worst-case sizes of all
+     * writes so far.  Writes up to this ceiling fit into the disk blocks that the file already
+     * owns. */
     uint64_t charge_limit;
     /* How many bytes of new data the file could take if it grew to `capacity_bytes`.  This figure
      * ignores the changes in the write buffer, which will use some of the space when they are
      * flushed. */
     uint64_t free_bytes;
-    /* The most space that flushes of the state may use.  A write can commit because a majority has
-     * space for it, even if this node has none, and this node must still apply it.  So flushes may
-     * go beyond `free_bytes`: they may also use `reserve_bytes`, and half of the space that is
-     * normally left free on the disk (DISK_RESERVE_BYTES). */
+    /* The most space that flushes may use.  It includes reserves that `free_bytes` excludes,
+     * because a node cannot refuse a write that is already committed. */
     uint64_t flushable_bytes;
     /* True if the state has so little free space that the node should reclaim space at once. */
     bool is_tight;
@@ -88,9 +85,11 @@ struct state_budget {
 
 struct state_budget space_budget_state(const struct state_facts *facts);
 
-/* Returns how many more rows may be changed in the write buffer before its flush could need more
- * than `flushable_bytes` of disk space.  `entry_bytes` is the size of the log entry that changes
- * the rows.  Pass 0 when deleting compacted history, which needs no log entry. */
+/* Returns how many more rows the state machine may change, such that the next flush still fits into
+ * `flushable_bytes`.
+ *
+ * `entry_bytes` is the size of the log entry to be applied, whose values take some of that space.
+ * Pass 0 when deleting compacted history, which needs no log entry. */
 uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_bytes,
                            const struct buffer_facts *buffer, uint64_t entry_bytes);
 

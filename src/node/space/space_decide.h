@@ -21,9 +21,8 @@
 
 struct leader_facts {
     struct space_quorum quorum;
-    struct space_report own; /* The leader's report of its own space. */
-    /* The running total of the disk space that writes may have used, the limit on that total, and
-     * the quota.  All are as of the last applied log entry. */
+    struct space_report own;
+    /* The state machine's space counters and limits, as of the last applied log entry. */
     struct state_account logged;
     /* The leader's --quota option.  The quota that the log has recorded (logged.quota) may still
      * differ from it. */
@@ -38,8 +37,9 @@ struct leader_facts {
 
 struct write_facts {
     uint64_t command_bytes;
-    /* An estimate of how many bytes the write will add to the state's file.  A transaction with a
-     * branch that only deletes gets 0, so that a full cluster still lets it through. */
+    /* An estimate of how many bytes the write will add to the state's file.  It is 0 for a write
+     * that must get through even when the disks are full, such as a delete
+     * (statemachine_expected_charge). */
     uint64_t charge;
     /* The sum of `charge` over the writes that the leader has accepted, but not yet applied. */
     uint64_t pending_charge;
@@ -56,10 +56,9 @@ enum write_verdict {
     /* A majority of the voters has allocated disk space for the write, so the leader proposes
      * it. */
     WRITE_ADMIT,
-    /* A majority has enough free disk space for the write, or too few voters have reported their
-     * space to tell.  The write waits until the members have allocated the space, and the leader
-     * has raised the charge limit (the replicated cap on the bytes that writes may add to the
-     * state). */
+    /* The write waits until the members have preallocated space for it, and the leader has raised
+     * the charge limit to match.  Chosen if a majority has enough free disk space, or has not
+     * reported its space yet. */
     WRITE_WAIT_FOR_LIMIT,
     /* Only the leader lacks space, so it transfers the leadership while the write waits. */
     WRITE_HAND_OVER,
@@ -75,11 +74,11 @@ enum write_verdict {
 
 struct write_decision {
     enum write_verdict verdict;
-    /* The meaning depends on the verdict:
-     *   WRITE_WAIT_FOR_*    the free space that a majority needs for the write
-     *   WRITE_HAND_OVER     the free space that the next leader must have
-     *   WRITE_REFUSE_FULL   the free space that a compaction should make for the client's retry;
-     *                       0 if a compaction would not help */
+    /* An amount of free disk space, whose meaning depends on the verdict:
+     *   WRITE_WAIT_FOR_*    what the write needs on a majority of the voters
+     *   WRITE_HAND_OVER     what the next leader must have
+     *   WRITE_REFUSE_FULL   what the client's retry will need.  The leader compacts the history
+     *                       until that much is free.  0 if a compaction would not help. */
     uint64_t bytes;
 };
 
@@ -107,21 +106,23 @@ struct compaction_need {
     uint64_t peak_data_bytes;
 };
 
-/* When disk space runs short, the leader compacts the history ahead of schedule.  `need` holds the
- * goal of that compaction, in bytes of free space.  Returns `need`, brought up to date with the
- * current free space and data size in `leader`.  `compacted` is the revision up to which the
- * history is already compacted. */
+/* Decides how much free disk space the leader should aim for by compacting the history.  The goal
+ * is the result's `free_bytes`, which is 0 if there is enough space.
+ *
+ * `need` is the result of the previous call, plus any refusal of a write that was noted in it
+ * since.  `compacted` is the revision up to which the history is already compacted. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted);
 
-/* Returns true if a majority that excludes the leader has clearly more than `needed_bytes` free.  A
- * change of leader then solves the lack of space, and no history has to be compacted. */
+/* Returns true if a majority without this leader has `needed_bytes` free, plus a margin.  Changing
+ * the leader then solves the lack of space. */
 bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t needed_bytes);
 
 /* ---- on every member */
 
 struct flush_facts {
-    /* The free space for the state, minus the space that a waiting write needs. */
+    /* How much new data the state file can take.  If writes are waiting for disk space, the size of
+     * the largest one is already subtracted. */
     uint64_t free_bytes;
     /* An upper bound on the space that flushing the write buffer can take in the state's file. */
     uint64_t unflushed_charge;
@@ -180,8 +181,10 @@ struct snapshot_facts {
      * keeps all `file_bytes` of the old file on the disk. */
     bool is_file_replaced;
     uint64_t file_bytes;
-    uint64_t free_bytes;      /* The state's free space for writes. */
-    bool is_tight;            /* True if `free_bytes` is less than 16,384 pages. */
+    /* How much new data the state file can take, in its free pages and by growing. */
+    uint64_t free_bytes;
+    /* True if `free_bytes` is so low that the node should reclaim space at once. */
+    bool is_tight;
     bool is_node_stalled;     /* True if this node has no space to apply committed entries. */
     bool is_receiver_stalled; /* True if the follower or the backup client has stopped reading. */
 };

@@ -24,15 +24,15 @@ struct log_facts {
     struct store_space file;
     uint64_t used_bytes;      /* The size of the pages in use in the log's file. */
     uint64_t unwritten_bytes; /* The size of the entries that are queued for the log's writer. */
-    uint64_t batch_bytes;     /* The most bytes in an ordinary batch of entries. */
+    uint64_t batch_bytes;     /* The space to preallocate for the next batch of entries. */
     struct store_demand demand;
 };
 
 struct state_facts {
     struct store_space file;
     uint64_t used_bytes; /* The size of the pages in use after the last finished flush. */
-    /* The state machine's totals of charges as of the last finished flush.  A charge is the most
-     * bytes that a write can add to the state's file. */
+    /* The state machine's counters of used and reserved disk space, as of the last finished
+     * flush. */
     struct charges flushed;
     /* An upper bound on how much the file will grow for the writes applied since the last flush. */
     uint64_t unflushed_charge;

@@ -20,17 +20,19 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
                                .demand = demand };
 }
 
-/* Returns the `used_bytes` to assume for the state while a flush is in progress.  Normally that is
- * `used_before`, the size before the flush.  The store's current size may already include the
- * flushed writes, while the state machine still counts them as unflushed.  Using the current size
- * would count those writes twice.
- *
- * The exception is a flush that shrinks the state on a copy-on-write file system.  There
- * `allocated_bytes` shrinks at once too.  The free space is `allocated_bytes` minus `used_bytes`,
- * so it would look too small with the old size. */
+/* Returns the `used_bytes` to assume for the state while a flush is in progress.  `used_before` is
+ * the value from before the flush. */
 static uint64_t used_bytes_during_flush(const struct state_stats *now, uint64_t used_before)
 {
-    return now->space.copies_on_write ? min_u64(used_before, now->used_bytes) : used_before;
+    /* On a copy-on-write file system, a flush that frees pages lowers both `used_bytes` and the
+     * file's allocated size.  The free space is computed as their difference, so the new allocated
+     * size must be paired with the new `used_bytes`. */
+    bool has_shrunk = now->used_bytes < used_before;
+    if (now->space.copies_on_write && has_shrunk)
+        return now->used_bytes;
+    /* `now->used_bytes` may already include writes that the state machine still counts as
+     * unflushed.  Use the old value, so that those writes are not counted twice. */
+    return used_before;
 }
 
 struct state_facts space_measure_state(const struct node *node, struct state_stats *stats,

@@ -13,13 +13,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* The most disk space that every voter in some majority has.  For example, the leader has 10 bytes
- * free, and its two followers have 20 and 30.  Any majority with the leader is limited by the
- * leader's 10, so `with_leader` has 10.  The majority of the two followers is limited by the 20, so
+/* The largest amount of disk space that is available on a majority of the voters.  For example, if
+ * the leader has 10 bytes free and its followers have 20 and 30, then `with_leader` has 10, and
  * `without_leader` has 20.
  *
- * Each field of struct space_report is computed separately, except `wanted_bytes`, which is always
- * 0.  A voter that has not reported counts as having no space. */
+ * A voter that has not reported counts as having no space.  Each field of struct space_report is
+ * computed separately, except `wanted_bytes`, which is always 0. */
 struct space_quorum {
     bool is_known; /* True if a majority of the voters, counting the leader, has reported. */
     struct space_report with_leader; /* The space that a majority including the leader has. */
@@ -28,8 +27,7 @@ struct space_quorum {
     struct space_report without_leader;
 };
 
-/* Computes the most space that every voter of some majority has.  For example, three voters with
- * 50, 20 and 0 MiB have 20 MiB.
+/* Combines the voters' space reports into a struct space_quorum.
  *
  * `followers` holds the reports of `n_followers` voters other than the leader, at most MEMBERS_MAX.
  * `voters` is the total number of voters, whether they have reported or not. */

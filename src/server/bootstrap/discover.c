@@ -231,7 +231,8 @@ static void run_round(struct discoverer *discoverer, const struct contacts *seen
         send_whois(discoverer, seen->at[i]);
     for (uint32_t i = 0; i < known->n; i++)
         send_whois(discoverer, known->at[i]);
-    /* The donor is not in `seen`, so the rules never count it among the nodes of a new cluster. */
+    /* Also ask the node at --donor-addr, which may offer a restored backup (donor.h).  Its address
+     * stays out of `seen`, so that it never becomes an initial member of a new cluster. */
     if (discoverer->options->donor_addr[0] != '\0')
         send_whois(discoverer, discoverer->options->donor_addr);
     while (discoverer->n_pending > 0)
@@ -254,9 +255,11 @@ bool discoverer_pause(struct discoverer *discoverer, uint32_t ms)
     return !discoverer->ending;
 }
 
-/* Returns true if the file of --bootstrap-marker exists.  Also returns true if an error leaves that
- * unknown, because an empty cluster must not be created on a guess.  If the file has a first line,
- * that line replaces `advice`, the text that a waiting node logs for the operator. */
+/* Returns true if the marker file `path` (--bootstrap-marker) exists.  The file means that the
+ * cluster has existed before, so this node must not create an empty one.  To be safe, also returns
+ * true if an error leaves the file's existence unknown.
+ *
+ * The file's first line, if there is one, replaces `advice`, a message for the operator. */
 static bool read_marker(const char *path, char advice[MARKER_ADVICE_MAX])
 {
     char line[MARKER_ADVICE_MAX];
@@ -271,8 +274,9 @@ static bool read_marker(const char *path, char advice[MARKER_ADVICE_MAX])
     return true;
 }
 
-/* Erases the donor's reply from the round if this node must not join the donor.  Returns true if it
- * has erased the reply. */
+/* The node at --donor-addr may offer a cluster that it has restored from a backup.  Erases that
+ * node's reply from `round` if joining it is unsafe, because another node may still have newer
+ * data.  Returns true if it has erased the reply. */
 static bool ignore_unsafe_donor(struct round *round, const struct options *options)
 {
     for (uint32_t i = 0; i < round->n; i++) {
@@ -286,14 +290,18 @@ static bool ignore_unsafe_donor(struct round *round, const struct options *optio
     return false;
 }
 
-/* Runs one round, and decides.  While --bootstrap-marker exists, the node behaves and answers as if
- * it had no --expect.  The marker is read in each round, so deleting it needs no restart. */
+/* Asks the nodes in DNS for their state once, and decides whether this node bootstraps a cluster,
+ * joins one, or waits. */
 static enum discovery_verdict ask_and_decide(struct discoverer *discoverer, char *why)
 {
     const struct options *options = discoverer->options;
     char advice[MARKER_ADVICE_MAX] =
         "restore a backup, or delete the file in --bootstrap-marker to begin with an empty cluster";
+    /* The marker file forbids creating an empty cluster.  Read it every time, so that deleting it
+     * takes effect without a restart. */
     bool has_marker = read_marker(options->bootstrap_marker, advice);
+    /* `expect` is the number of nodes with which to create a new cluster.  0 means never create
+     * one. */
     discoverer->discovery.expect = has_marker ? 0 : (uint32_t)options->expect;
     const struct round *round = discoverer_ask(discoverer, why);
     if (round == NULL)

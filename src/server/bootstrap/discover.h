@@ -5,15 +5,15 @@
  * to the raft port of every address found.  discovery_decide, which does no I/O, then chooses
  * between waiting, bootstrapping and joining.
  *
- * Before a node bootstraps, it announces that it is *ready* for a set of nodes, and waits until all
- * of them announce the same.  discover_rules.c has the rules, and the proof that they cannot lead
- * to two clusters.
+ * Before a node bootstraps, it offers to form a cluster with a particular set of nodes, and waits
+ * until all of them make the same offer.  discover_rules.c has the rules, and the proof that they
+ * cannot lead to two clusters.
  *
  * Example with --expect=3 and DNS returning A, B and C, as seen by A:
  *
- *     round 1  B and C have no cluster either    wait: the lookup must be confirmed
- *     round 2  DNS returns the same addresses    wait: A is now ready for {A, B, C}
- *     round 3  B and C are ready for that set    bootstrap */
+ *     round 1  B and C have no cluster either    wait for a second DNS lookup
+ *     round 2  DNS returns the same addresses    offer {A, B, C}, and wait
+ *     round 3  B and C offer {A, B, C} too       bootstrap */
 #ifndef SERVER_BOOTSTRAP_DISCOVER_H
 #define SERVER_BOOTSTRAP_DISCOVER_H
 
@@ -35,12 +35,14 @@ bool server_discover(struct process *process, char *why);
 
 /* ---- The parts of server_discover, with which a donor watches the nodes (donor.h) */
 
-/* Starts to answer GET /raft/whois on the raft port, and catches SIGTERM and SIGINT.  On failure,
+/* Creates a discoverer, which asks other nodes whether they belong to a cluster (GET /raft/whois),
+ * and answers the same question on the raft port.  It also catches SIGTERM and SIGINT.  On failure,
  * returns NULL with a message in `why` (WHY_MAX bytes). */
 struct discoverer *discoverer_open(const struct process *process, char *why);
 void discoverer_close(struct discoverer *discoverer);
-/* Runs one round, and returns its results, which are valid until the next call.  If the DNS lookup
- * fails, returns NULL with a message in `why` (WHY_MAX bytes). */
+/* Looks up the --discover name in DNS, and asks each node found for its state.  Returns the
+ * addresses and the replies, which are valid until the next call.  If the DNS lookup fails, returns
+ * NULL with a message in `why` (WHY_MAX bytes). */
 const struct round *discoverer_ask(struct discoverer *discoverer, char *why);
 /* Answers other nodes for `ms` milliseconds.  Returns false, at once, after SIGTERM or SIGINT. */
 bool discoverer_pause(struct discoverer *discoverer, uint32_t ms);

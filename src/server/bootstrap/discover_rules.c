@@ -12,40 +12,16 @@
  *
  * The rules:
  *
- *   1. A node becomes ready for a set S of N = --expect nodes, itself included, when two DNS
- *      lookups in a row return the same N addresses, and none of those nodes is a member.  It
- *      also becomes ready, regardless of DNS, when a member reports that its cluster began with
- *      S and that this node has never started.
- *   2. Once a node is ready for S, it asks all other nodes of S for their states again.  It
- *      bootstraps with S if, in one round of questions, each of them is either ready for S or a
- *      member of a cluster that began with S.
- *   3. To switch to another set or to join a cluster, a node first stops being ready for S.  It
- *      then waits until so many nodes are *out* of S, itself included, that the rest are not a
- *      majority of S.  A node is out of S if it reports being neither ready for S nor a member
- *      of S's cluster.
+ *   1. A node becomes ready for a set S of --expect nodes, itself included, if one of these holds:
+ *        - Two DNS lookups in a row return exactly the nodes of S, and none of them is a member.
+ *        - A member reports that its cluster began with S, and that this node has yet to start.
+ *   2. A node that is ready for S asks all other nodes of S for their states again.  It bootstraps
+ *      with S if all are *committed* to S: ready for S, or in the cluster that began with S.
+ *   3. A node may withdraw its offer for S, but other nodes may already have acted on the offer.
+ *      So it turns to another set or cluster only once it knows that no majority of S is committed
+ *      to S.  If S has three nodes, one of the other two must report that it is not committed.
  *
- * Why this is safe: a cluster's id is the hash of its initial set, and nodes with different cluster
- * ids refuse each other.  Each node bootstraps only once.  So the cluster of a set S works only
- * after a majority of S has bootstrapped with S.
- *
- * Now suppose that the sets S and T share the node X, and that both clusters work.  Then:
- *
- *   a. X was ready for both sets at some time (rule 2).  Say that it was ready for S first.
- *   b. Before X became ready for T, it stopped being ready for S, and saw that the nodes not yet
- *      out of S were fewer than a majority (rule 3).
- *   c. S's cluster needs a majority.  So some node Y that X saw as out of S must have
- *      bootstrapped with S afterwards.
- *   d. To do so, Y had to become ready for S, and then find X ready for S (rule 2).  But X was
- *      no longer ready for S, which is a contradiction.
- *
- * If X later becomes ready for S again, it must first leave T, and the same argument shows that T's
- * cluster cannot work.
- *
- * If a node of a set is gone for good, the other nodes give up that set by rule 3 when DNS returns
- * a new set.
- *
- * The guarantee has two limits.  A restarted process forgets which set it was ready for.  And
- * groups of nodes that never see a common node in DNS form separate clusters. */
+ * docs/internals/MEMBERSHIP.md, "Finding the others", has the proof and its limits. */
 #include "discover_rules.h"
 
 #include <holdfast/node_identity.h>
@@ -265,13 +241,16 @@ bool discovery_found_all_empty(const struct round *round, uint32_t n_nodes)
     uint32_t n_empty = 0;
     for (uint32_t i = 0; i < round->seen.n; i++) {
         const struct whois_reply *reply = reply_at(round, round->seen.at[i]);
-        /* A silent node may have data.  A node that reports an `expect` or a set of nodes may still
-         * create a new cluster. */
-        if (reply == NULL || reply->kind != WHOIS_WAITING || reply->expect > 0 || reply->set.n > 0)
+        bool may_have_data = reply == NULL || reply->kind != WHOIS_WAITING;
+        if (may_have_data)
             return false;
-        /* Count a node with several addresses only once.  Otherwise two empty nodes with IPv4 and
-         * IPv6 would make up for a third node that has the data, and is missing from DNS. */
-        if (reply == reply_of(round, reply->raft_addr))
+        bool may_create_cluster = reply->expect > 0 || reply->set.n > 0;
+        if (may_create_cluster)
+            return false;
+        /* A node may answer at both an IPv4 and an IPv6 address, but must count only once toward
+         * `n_nodes`. */
+        bool is_first_reply_of_node = reply == reply_of(round, reply->raft_addr);
+        if (is_first_reply_of_node)
             n_empty++;
     }
     return n_empty > 0 && n_empty >= n_nodes && round->seen.n == round->seen.total;
@@ -290,9 +269,10 @@ uint64_t discovery_loss_id(const struct round *round, uint32_t n_nodes)
     return sum != 0 ? sum : 1;
 }
 
-/* A donor keeps running if the nodes get their own disks back before they have joined it.  A node
- * that joined such a donor later would serve old data as a second cluster.  So a node joins the
- * donor only if it sees the loss too, or if another node has already joined the donor. */
+/* A donor is an extra node that offers a restored backup to nodes that have lost their disks
+ * (donor.h).  Returns true if the cluster that was backed up is gone: either all nodes are empty,
+ * or some have already joined the donor.  Joining any earlier would create a second cluster, with
+ * older data. */
 bool discovery_may_join_donor(const struct round *round, const struct whois_reply *donor,
                               uint32_t n_nodes)
 {
@@ -310,19 +290,21 @@ bool discovery_may_join_donor(const struct round *round, const struct whois_repl
 
 /* ---- the decision */
 
+/* Fills `discovery->known` with the addresses to query again even if DNS stops listing them. */
 static void remember_contacts(struct discovery *discovery, const struct round *round)
 {
     struct contacts *known = &discovery->known;
+    bool has_made_offer = discovery->ready.n + discovery->withdrawn.n > 0;
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct whois_reply *reply = &round->replies[i];
-        /* This node has offered to form a cluster with the nodes in `ready`, and earlier with those
-         * in `withdrawn`.  Those nodes may act on the offer, and this node must find out whether
-         * they do.  So keep querying their addresses, even if DNS stops listing them.  Also keep an
-         * address that did not answer, because it could belong to one of those nodes. */
-        bool silent = reply->kind == WHOIS_NONE && discovery->ready.n + discovery->withdrawn.n > 0;
-        if (silent || has(&discovery->ready, reply->raft_addr) ||
-            has(&discovery->withdrawn, reply->raft_addr))
+        /* This node has offered to form a cluster with the nodes in `ready` or `withdrawn`.  It
+         * must keep asking them, to learn whether they have formed that cluster. */
+        bool is_in_offer = has(&discovery->ready, reply->raft_addr) ||
+                           has(&discovery->withdrawn, reply->raft_addr);
+        /* An address that has not answered may belong to one of those nodes. */
+        bool is_unidentified = reply->kind == WHOIS_NONE;
+        if (is_in_offer || (is_unidentified && has_made_offer))
             memcpy(known->at[known->n++], reply->contact, sizeof known->at[0]);
     }
 }
@@ -341,11 +323,9 @@ static enum discovery_verdict decide(struct discovery *discovery, const struct r
         wanted_set(discovery, round, is_confirmed, &want, reason);
         if (want.n == 0 && ready->n == 0)
             snprintf(why, WHY_MAX, "%s", reason);
+        /* This round has found neither a cluster to join nor a set of nodes to bootstrap with.
+         * Wait, and leave any earlier offer to bootstrap (`ready`) in place. */
         if (want.n == 0)
-            /* This round did not find and confirm exactly --expect nodes that can form a cluster.
-             * If this node has already announced that it is ready to bootstrap with the nodes in
-             * `ready`, it stays ready.  It takes that back only when it finds a different set of
-             * nodes to bootstrap with, or an existing cluster to join. */
             return DISCOVERY_WAIT;
     }
     if (ready->n > 0 && !joins && same(ready, &want))

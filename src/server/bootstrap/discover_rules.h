@@ -45,9 +45,8 @@ enum { REPLIES_MAX = 2 * CONTACTS_MAX };
 /* The results of one round of discovery: the addresses that DNS returned (`seen`), and the `n`
  * replies to GET /raft/whois.
  *
- * The caller must not send this round's requests until the previous round has been evaluated.  The
- * rules in discover_rules.c are safe only if every reply is newer than this node's last
- * decision. */
+ * Rounds must not overlap: send this round's requests only after discovery_decide has returned for
+ * the previous round.  Acting on an older reply could create two clusters. */
 struct round {
     struct contacts seen;
     uint32_t n;
@@ -68,10 +67,8 @@ struct discovery {
     /* The addresses that DNS returned in the previous round, if `has_previous` is set. */
     struct contacts before;
     bool has_previous;
-    /* The addresses to query in the next round, even if DNS no longer returns them.  They keep this
-     * node in touch with the nodes in `ready` and `withdrawn`.  An address is listed if one of
-     * those nodes answered there.  A silent address is listed too, because one of those nodes may
-     * be behind it. */
+    /* The addresses to query in the next round even if DNS no longer returns them, so that this
+     * node keeps hearing from the nodes in `ready` and `withdrawn`. */
     struct contacts known;
 };
 
@@ -82,12 +79,16 @@ enum discovery_verdict {
     DISCOVERY_JOIN, /* Join the existing cluster that some of the answering nodes belong to. */
 };
 
-/* Returns true if a node that has a data directory has answered in `round`. */
+/* Returns true if any reply in `round` comes from a member of an existing cluster. */
 bool discovery_found_member(const struct round *round);
 
-/* Returns true if `round` shows that the cluster has lost all its data.  That requires an answer
- * from every address in DNS, and from at least `n_nodes` different nodes.  None of those nodes may
- * have data, or be allowed to create an empty cluster. */
+/* Returns true if `round` shows that a cluster of `n_nodes` nodes has lost all its data, and can
+ * only wait for a restored backup.  All of these must hold:
+ *
+ *   - Every address that the DNS lookup returned has answered.
+ *   - At least `n_nodes` different nodes have answered.
+ *   - No node has data.
+ *   - Every node reports that it will only join a cluster, and not create one. */
 bool discovery_found_all_empty(const struct round *round, uint32_t n_nodes);
 
 /* Returns 0 unless discovery_found_all_empty is true.  Otherwise returns a number that identifies
@@ -97,8 +98,12 @@ bool discovery_found_all_empty(const struct round *round, uint32_t n_nodes);
  * cluster.  So if two rounds give the same id, no cluster has run on these nodes in between. */
 uint64_t discovery_loss_id(const struct round *round, uint32_t n_nodes);
 
-/* `donor` is the reply of a donor that serves a restored backup (donor.h).  Returns true if a node
- * without data may join that donor.  `n_nodes` is the node's --expect. */
+/* Returns true if this node may join the cluster of a donor, an extra node that serves a restored
+ * backup (donor.h).  `donor` points to the donor's reply in `round`.  `n_nodes` is the value of
+ * --expect.
+ *
+ * Joining is allowed if another node has already joined the donor, or if only the donor has data.
+ * It is never allowed if a member of another cluster has replied. */
 bool discovery_may_join_donor(const struct round *round, const struct whois_reply *donor,
                               uint32_t n_nodes);
 

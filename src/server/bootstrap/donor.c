@@ -44,11 +44,13 @@
 #include <unistd.h>
 
 enum {
-    /* The cluster must look lost in this many rounds in a row.  One round is not enough, because
-     * DNS may list a node that has data a moment later. */
+    /* A backup is used only after this many polls in a row have found all nodes without data.  One
+     * poll is not enough, because DNS may be slow to list a node that still has data. */
     LOST_ROUNDS_MIN = 2,
-    /* The pause between two rounds is longer while a member answers, which is nearly always. */
+    /* The pause between two polls of the other nodes. */
     PAUSE_MS = 500,
+    /* The pause if a node with data has answered.  No restore is needed then, so poll less
+     * often. */
     PAUSE_WITH_MEMBER_MS = 2000,
     RESTORE_POLL_MS = 100,
     LEAVE_TIMEOUT_MS = 10 * 1000,
@@ -108,11 +110,13 @@ bool donor_discard_unused_copy(const struct process *process, char *why)
     return true;
 }
 
-/* Starts `holdfast restore` for the newest moment.  Returns its pid, or 0 with errno set.  The
- * command does not inherit this node's HOLDFAST_ variables, because it would refuse --discover. */
+/* Starts `holdfast restore` as a child process, to restore the latest state in the backup.  Returns
+ * the child's pid, or 0 with errno set. */
 static pid_t spawn_restore(const struct options *options)
 {
-    /* --insecure skips the command's check of the protections, which this node makes itself. */
+    /* --insecure waives the need for a cluster key or a TLS certificate.  That is safe, because the
+     * child only writes files.  This process, which serves the data, checks its own TLS settings at
+     * startup. */
     const char *const words[] = {
         program_invocation_name,
         "restore",
@@ -132,6 +136,8 @@ static pid_t spawn_restore(const struct options *options)
     /* posix_spawn never changes the strings, but its parameter lacks the `const`. */
     char *argv[sizeof words / sizeof words[0]];
     memcpy(argv, words, sizeof argv);
+    /* Hide the HOLDFAST_ variables from the child.  They act as flags, and `holdfast restore`
+     * rejects some of this node's flags, such as --discover. */
     size_t n_variables = 0, n_kept = 0;
     while (environ[n_variables] != NULL)
         n_variables++;
@@ -147,7 +153,8 @@ static pid_t spawn_restore(const struct options *options)
     return code == 0 ? pid : 0;
 }
 
-/* Makes the copy from --restore-from, and returns true on success.  A signal cancels the work. */
+/* Restores the backup in --restore-from into this node's data directory, and returns true on
+ * success.  SIGTERM or SIGINT cancels the restore. */
 static bool restore(const struct options *options, struct discoverer *discoverer)
 {
     int status = -1;
@@ -187,7 +194,9 @@ static void log_changes(const struct donor_facts *before, const struct donor_fac
         log_info("the nodes no longer all wait for data", "");
 }
 
-/* Returns true when the donor should start on its copy, and false after a signal. */
+/* Waits for the disaster that a donor (a standby node with access to the backup) exists for.
+ * Returns true once two things hold: all other nodes have lost their data, and the backup has been
+ * restored into this node's data directory.  Returns false after SIGTERM or SIGINT. */
 static bool await_loss(struct process *process, struct discoverer *discoverer)
 {
     static const struct round no_answers;
@@ -198,7 +207,7 @@ static bool await_loss(struct process *process, struct discoverer *discoverer)
         const struct donor_facts before = facts;
         struct identity copy = { .cluster = 0 };
         char why[WHY_MAX];
-        /* A donor stands by for months, during which the cluster key may be replaced. */
+        /* This loop can run for months, during which the TLS keys and certificates may change. */
         server_reload_tls(process, false, NULL);
         const struct round *round = discoverer_ask(discoverer, why);
         donor_note_round(&facts, round != NULL ? round : &no_answers, (uint32_t)options->expect);
@@ -317,15 +326,15 @@ static void on_left(struct op *op)
 void donor_leave_if_done(struct process *process)
 {
     static struct member_change removal = { .type = MEMBER_REMOVE };
-    /* The request is in progress while its `done` is set. */
     static struct op request;
     struct donor_offer offer = { .other_voters = 0 };
     count_others(process, &offer);
     removal.id = process->config.identity.id;
-    /* The donor is one of at most VOTERS_MAX voters.  If that many nodes are expected, the last of
-     * them can become a voter only after the donor has left. */
-    uint64_t needed = min_u64(process->options.expect, VOTERS_MAX - 1);
-    if (offer.other_voters < needed || request.done != NULL)
+    /* This node is a voter too.  If it waited for VOTERS_MAX other voters, it would never leave. */
+    uint64_t other_voters_max = VOTERS_MAX - 1;
+    uint64_t needed = min_u64(process->options.expect, other_voters_max);
+    bool is_in_progress = request.done != NULL; /* on_left clears this callback. */
+    if (offer.other_voters < needed || is_in_progress)
         return;
     request = (struct op){ .type = OP_CHANGE,
                            .deadline_ms = clock_monotonic_ms() + LEAVE_TIMEOUT_MS,
@@ -335,8 +344,8 @@ void donor_leave_if_done(struct process *process)
     node_submit(process->node, &request);
 }
 
-/* The donor may delete its data, because its removal is committed: a majority of the remaining
- * voters has stored that entry, and so every earlier one. */
+/* Deleting this node's data is safe, because its removal from the cluster is committed.  A majority
+ * of the remaining voters therefore has the whole log up to that removal. */
 int donor_delete_and_restart(const struct process *process)
 {
     char message[STORAGE_MESSAGE_MAX];

@@ -1,24 +1,25 @@
 /* donor.h - with --donor, gives the data of a backup to nodes that have lost all their disks.
  *
  * `holdfast restore` normally runs once for each node, so each node must be able to read the
- * backup.  A Kubernetes volume can usually be mounted on one machine only.  A *donor* is an extra
- * node that runs where the backup is:
+ * backup.  But a Kubernetes volume can usually be mounted on one machine only.  A *donor* is an
+ * extra node that runs where the backup is.  For example, with --expect=3:
  *
- *   1. It stands by, and asks the nodes that --discover finds for their state.
- *   2. The cluster counts as *lost* when --expect nodes answer, none of them has data, and none of
- *      them may create an empty cluster (--bootstrap-marker).
- *   3. The donor needs a *copy*: a data directory that `holdfast restore` has created.  An operator
- *      can make the copy, for any moment.  With --restore-from, the donor makes the copy itself,
- *      for the newest moment.
- *   4. If the cluster is lost and there is a copy, the donor starts as a cluster of one.  The empty
- *      nodes find it at their --donor-addr, and join it like any other cluster.
- *   5. When --expect other nodes are voters, the donor removes itself from the cluster, deletes its
- *      directory, and stands by again.
+ *   1. The donor stands by, and polls the nodes that it finds in DNS (--discover).
+ *   2. A disaster wipes the disks.  All three nodes answer that they have no data, and that they
+ *      are forbidden to create an empty cluster.
+ *   3. An operator runs `holdfast restore` to create the donor's data directory, called the *copy*.
+ *      With --restore-from, the donor restores the latest state of the backup by itself.
+ *   4. The donor starts as a cluster of one.  The three nodes find it at their --donor-addr, and
+ *      join it like any other cluster.
+ *   5. Once all three are voters, the donor removes itself from the cluster, deletes the copy, and
+ *      stands by again.
  *
- * So a donor never acts while any node answers that has data, and each copy is used only once.  A
- * copy that an operator has made and forgotten must not be used in a later disaster.  So the donor
- * deletes an unused copy when the process starts, and when the copy is an hour old and a node with
- * data answers.
+ * The donor never takes step 4 while any node reports that it has data.
+ *
+ * A copy that is left lying around would bring back outdated data in a later disaster.  So the
+ * donor deletes an unused copy in two cases:
+ *   - The donor's process starts.
+ *   - The copy is an hour old, and some node reports that it has data.
  *
  * The nodes may also get their own disks back, accept writes, and lose the disks again.  The backup
  * is then newer than a copy from the first loss.  The donor cannot rely on seeing that happen,
@@ -39,22 +40,24 @@ struct round;
 enum { DONOR_COPY_LIFETIME_MS = 60 * 60 * 1000, DONOR_RESTORE_AGAIN_MS = 60 * 1000 };
 
 struct donor_facts {
-    bool has_member; /* True if a node that has data has answered in the last round. */
-    /* The number of rounds in a row in which the cluster has counted as lost. */
+    bool has_member; /* True if the latest poll of the other nodes found a cluster member. */
+    /* The number of consecutive polls in which all nodes have answered that they have no data. */
     uint32_t lost_rounds;
     uint64_t loss_id; /* The loss that the last round has shown, or 0. */
     bool has_copy;
     uint64_t copy_age_ms;
     /* The loss for which the donor itself has made the copy, or 0 if an operator has made it. */
     uint64_t copy_loss_id;
-    bool may_restore; /* True with --restore-from. */
+    bool may_restore; /* True if this node may restore the backup by itself (--restore-from). */
     bool has_failed;  /* True if the last restore has failed, `failure_age_ms` ago. */
     uint64_t failure_age_ms;
 };
 
 enum donor_action { DONOR_WAIT, DONOR_RESTORE, DONOR_START, DONOR_DISCARD };
 
-/* Updates `has_member`, `loss_id` and `lost_rounds` from the answers in `round`. */
+/* Records in `facts` whether the other nodes still have data, and if not, which loss this is.
+ * `round` holds their replies to one poll, and `expect` is the number of nodes that the cluster
+ * should have. */
 void donor_note_round(struct donor_facts *facts, const struct round *round, uint32_t expect);
 enum donor_action donor_decide(const struct donor_facts *facts);
 
@@ -72,13 +75,20 @@ struct donor_offer {
 /* Returns the reason why the donor must give up the copy that it serves, or NULL. */
 const char *donor_judge_offer(const struct donor_offer *offer);
 
-/* Call before the node's identity is read.  Deletes a copy that has never been started.  On
- * failure, returns false with a message in `why` (WHY_MAX bytes). */
+/* Deletes the data directory if it holds a restored backup that no node has ever run on.  Call this
+ * before the node's identity is read.  On failure, returns false with a message in `why` (WHY_MAX
+ * bytes). */
 bool donor_discard_unused_copy(const struct process *process, char *why);
 
-/* Blocks until the donor should start on its copy, and then reads the node's identity from the
- * copy.  Sets process->stopped_early if a signal arrives first.  On failure, returns false with a
- * message in `why` (WHY_MAX bytes). */
+/* Keeps a donor, a standby node for disaster recovery, waiting until it is needed.  The wait ends
+ * when all other nodes have lost their data and the backup has been restored into this node's data
+ * directory.  The function then reads the node's identity from that directory.
+ *
+ * With --restore-from, this function restores the backup itself.  Without that flag, it waits for
+ * the operator to run `holdfast restore`.
+ *
+ * Sets process->stopped_early if a signal ends the wait.  On failure, returns false with a message
+ * in `why` (WHY_MAX bytes). */
 bool donor_stand_by(struct process *process, char *why);
 
 /* Applies donor_judge_offer to the running node, and returns NULL if the node is not a donor.  Call
@@ -89,12 +99,12 @@ const char *donor_find_outdated(const struct process *process, struct http_reque
  * directory aside, and restarts the process.  Returns the exit status if either fails. */
 int donor_retire_and_restart(const struct process *process);
 
-/* Call about once a second while the donor's node runs.  Requests the donor's removal from the
- * cluster when enough other nodes are voters. */
+/* Call about once a second while this node serves the restored backup.  Requests this node's
+ * removal from the cluster once the expected number of other nodes (--expect) are voters. */
 void donor_leave_if_done(struct process *process);
 
-/* Call after the donor has been removed and its node has been closed.  Deletes the data directory,
- * and restarts the process.  Returns the exit status if either fails. */
+/* Call after this node has been removed from the cluster and closed.  Deletes the data directory,
+ * and restarts the process.  Returns only on failure, with the exit status. */
 int donor_delete_and_restart(const struct process *process);
 
 #endif

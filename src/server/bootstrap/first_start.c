@@ -78,10 +78,9 @@ void server_live_settings(const struct options *options, struct node_config *con
     config->leader_priority = (uint8_t)options->leader_priority;
     config->quota = options->quota;
     config->snapshot_rate = options->snapshot_rate;
-    /* By default the write buffer gets an eighth of the memory, up to a maximum. */
-    uint64_t write_buffer_bytes = MIN(memory_budget(MEMORY_AMPLE) / 8, WRITE_BUFFER_DEFAULT_MAX);
+    uint64_t default_buffer_bytes = MIN(memory_budget(MEMORY_AMPLE) / 8, WRITE_BUFFER_DEFAULT_MAX);
     config->write_buffer_bytes =
-        options->write_buffer_bytes > 0 ? options->write_buffer_bytes : write_buffer_bytes;
+        options->write_buffer_bytes > 0 ? options->write_buffer_bytes : default_buffer_bytes;
     config->history_bytes = options->history_bytes;
     config->history_age_ms = options->history_age_ms;
 }
@@ -128,13 +127,9 @@ static void use_stored_members(struct process *process)
     }
 }
 
-/* Empties the data directory if the identity stored there may be wrong.  A node that has ever voted
- * or stored an entry keeps its directory.  The identity may be wrong in two cases:
- *   - The flags now ask for a different cluster.  For example, the operator has corrected a
- *     mistyped --peers, or has switched to --join.
- *   - The node is a witness (a voter without data), according to the directory or the flags.
- *     A witness copies the cluster id from its peers.  If the peers have since been restored
- *     from a backup, they have a new id.
+/* Lets the operator correct --peers or --join after a first start that led nowhere.  If the node
+ * has never voted or stored an entry, empties its data directory, unless the flags show that the
+ * directory is for the right cluster.
  *
  * Sets *cleared if the directory was emptied.  On failure, returns false with a message in
  * `why`. */
@@ -148,7 +143,12 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
     if ((!has_peers && !joins) || server_has_joined(stored))
         return true;
     bool has_witness = stored->witness || process->options.witness;
-    if (!joins && !has_witness) {
+    /* The check below computes the cluster id from --peers.  That does not work for a witness,
+     * which asks the other members for the cluster id (server_ask_cluster_id). */
+    bool flags_determine_identity = !joins && !has_witness;
+    if (flags_determine_identity) {
+        /* The flags may now describe another cluster, for example if a typo in --peers was
+         * corrected. */
         struct node_config asked = process->config;
         if (!server_first_members(&process->options, &asked, why))
             return false;
@@ -182,10 +182,10 @@ static bool refuse_other_kind(const struct process *process, const char *path, c
 /* Finds out where the node's identity comes from.  The first case that applies is used:
  *   - The data directory exists.  The identity is read from it, regardless of --peers.
  *   - The node has --join or --discover.  Sets process->must_join or process->must_discover.
- *   - Otherwise the node must bootstrap a new cluster.  Only this case sets *known to false.
+ *   - Otherwise the node must create a new cluster.  Sets *must_bootstrap.
  *
  * On failure, returns false with a message in `why`, and may set *cause. */
-static bool find_identity(struct process *process, bool *known, enum err *cause, char *why)
+static bool find_identity(struct process *process, bool *must_bootstrap, enum err *cause, char *why)
 {
     const struct options *options = &process->options;
     struct identity *identity = &process->config.identity;
@@ -206,13 +206,14 @@ static bool find_identity(struct process *process, bool *known, enum err *cause,
     bool cleared = false;
     if (err == OK && !clear_if_unused(process, path, &cleared, why))
         return false;
-    *known = err == OK && !cleared;
-    if (*known && strcmp(identity->name, options->id) != 0)
+    *must_bootstrap = false;
+    bool has_stored_identity = err == OK && !cleared;
+    if (has_stored_identity && strcmp(identity->name, options->id) != 0)
         return reject(why, "the data directory %.200s belongs to the node named %s, not to %s",
                       path, identity->name, options->id);
-    if (*known && identity->witness != options->witness)
+    if (has_stored_identity && identity->witness != options->witness)
         return refuse_other_kind(process, path, why);
-    if (*known) {
+    if (has_stored_identity) {
         memcpy(process->stored_raft_addr, identity->raft_addr, sizeof identity->raft_addr);
         process->has_same_raft_addr = strcmp(identity->raft_addr, options->raft_addr) == 0;
         process->may_move = options->join.n > 0 || discovers;
@@ -225,9 +226,10 @@ static bool find_identity(struct process *process, bool *known, enum err *cause,
         return false;
     }
     *identity = (struct identity){ .witness = options->witness };
-    if (options->join.n == 0 && !discovers)
+    if (options->join.n == 0 && !discovers) {
+        *must_bootstrap = true;
         return true;
-    *known = true;
+    }
     process->must_join = !discovers;
     process->must_discover = discovers;
     memcpy(identity->name, options->id, sizeof identity->name);
@@ -277,10 +279,11 @@ bool server_bootstrap(struct process *process, char *why)
 
 enum err server_find_identity(struct process *process, char *why)
 {
-    bool known;
+    bool must_bootstrap;
     enum err cause = ERR_BAD_REQUEST;
     take_settings(process);
-    if (find_identity(process, &known, &cause, why) && (known || server_bootstrap(process, why)))
+    if (find_identity(process, &must_bootstrap, &cause, why) &&
+        (!must_bootstrap || server_bootstrap(process, why)))
         return OK;
     return cause;
 }

@@ -1,13 +1,14 @@
-/* former_data.c - when the data directory is missing, searches nearby for data that the node was
- * probably meant to use.  former_data.h explains why.
+/* former_data.c - before a node creates a new, empty cluster, searches the disk for existing data
+ * that the node was probably meant to use.  former_data.h explains why.
  *
  * With --data-dir=DIR --id=NAME, the data directory is DIR/NAME.  These places are examined:
  *
  *   Place               What the search suspects
  *   DIR/NAME            a restore or join is unfinished, or old data was saved in a subfolder
  *   DIR/OTHER           the node had another name, or its directory was renamed
- *   DIR, DIR/../NAME    --data-dir is one level too deep
- *   DIR/OTHER/NAME      --data-dir is one level too high
+ *   DIR                 --data-dir was given a node's own directory instead of its parent
+ *   DIR/../NAME         --data-dir should have been DIR/..
+ *   DIR/OTHER/NAME      --data-dir should have been DIR/OTHER
  *   DIR.SUFFIX/NAME     all of DIR was renamed, for example to DIR.old
  *
  * Other nodes may share DIR.  Their directories are ignored if those nodes are running, or are
@@ -35,13 +36,12 @@
 #include <string.h>
 #include <unistd.h>
 
-/* The kinds of evidence that a node without a data directory has had data before.  Only one finding
- * is reported.  Kinds further down this list take precedence, because they are more likely to
- * concern this node. */
+/* Signs that this node has had data before, from weakest to strongest.  Only the strongest sign
+ * found is reported. */
 enum evidence {
     EVIDENCE_NONE,
-    /* The directory of a stopped node that is not in --peers.  It may have belonged to this node
-     * under an earlier name and address. */
+    /* The search found the data directory of a stopped node that is not listed in --peers.  That
+     * may be this node, under an earlier name and address. */
     EVIDENCE_UNKNOWN_NODE,
     EVIDENCE_ETCD,
     /* The node's own directory contains a state or a log under an unexpected name, such as
@@ -149,10 +149,10 @@ static enum evidence judge_node(const struct stored_node *node, const struct nod
     if (strcmp(node->name, config->identity.name) == 0 ||
         strcmp(node->raft_addr, config->identity.raft_addr) == 0)
         return EVIDENCE_FORMER_SELF;
-    /* The danger is that this node forms a new, empty cluster while the real data lies unused
-     * nearby.  That cannot happen if the directory belongs to one of our --peers: a peer that has
-     * data refuses to form a new cluster with this node. */
-    return is_first_member(config, node->raft_addr) ? EVIDENCE_NONE : EVIDENCE_UNKNOWN_NODE;
+    /* Ignore a directory that belongs to another node in --peers.  That node will find its data
+     * when it starts, and so will not help to create an empty cluster. */
+    bool belongs_to_peer = is_first_member(config, node->raft_addr);
+    return belongs_to_peer ? EVIDENCE_NONE : EVIDENCE_UNKNOWN_NODE;
 }
 
 /* ---- the search */
@@ -222,9 +222,8 @@ static void examine_own_entry(struct search *search, const char *path, const cha
         note_evidence(search, EVIDENCE_LEFTOVER, path);
 }
 
-/* Looks for this node's old data in `path`, which is the entry `name` of --data-dir.  That entry
- * may be this node's directory, renamed.  Or the node's directory may lie one level deeper, inside
- * that entry. */
+/* Looks for this node's old data in DATA_DIR/`name` and in DATA_DIR/`name`/ID, where DATA_DIR and
+ * ID are the values of --data-dir and --id.  `path` is DATA_DIR/`name`. */
 static void examine_sibling(struct search *search, const char *path, const char *name)
 {
     char deeper[PATH_MAX];

@@ -168,14 +168,14 @@ static void read_refusal(const struct http_client_response *response, struct ref
  *
  * The error "no_such_member" means that the answering node does not know the member named in
  * --replace.  That node may merely be lagging, so this error is final only after
- * NO_SUCH_MEMBER_RETRIES retries.  *unknown counts how often it has occurred. */
-static bool is_final(const struct refusal *refusal, unsigned *unknown)
+ * NO_SUCH_MEMBER_RETRIES retries.  *no_such_member_count counts its occurrences. */
+static bool is_final(const struct refusal *refusal, unsigned *no_such_member_count)
 {
     static const char *const codes[] = { "bad_request", "member_exists", "too_large",
                                          "unsupported_media_type", "method_not_allowed" };
     if (strcmp(refusal->code, "no_such_member") == 0) {
-        *unknown += 1;
-        return *unknown > NO_SUCH_MEMBER_RETRIES;
+        *no_such_member_count += 1;
+        return *no_such_member_count > NO_SUCH_MEMBER_RETRIES;
     }
     for (size_t i = 0; i < sizeof codes / sizeof codes[0]; i++)
         if (strcmp(refusal->code, codes[i]) == 0)
@@ -212,7 +212,8 @@ enum joining { JOINING_RETRY, JOINING_DONE, JOINING_REFUSED, JOINING_GIVEN_UP };
 
 static enum joining judge_response(struct process *process, const char *address,
                                    const struct http_client_response *response,
-                                   struct refusal *refusal, unsigned *unknown, char *why)
+                                   struct refusal *refusal, unsigned *no_such_member_count,
+                                   char *why)
 {
     if (response->status == 200 && read_response(process, blob_slice(response->body)))
         return JOINING_DONE;
@@ -223,7 +224,7 @@ static enum joining judge_response(struct process *process, const char *address,
         reject(why, "this cluster accepts only authenticated nodes: copy the cluster key from "
                     "another node and add --cluster-key-file=FILE, or add --peer-cert, "
                     "--peer-key and --peer-ca if the others have them");
-    } else if (is_final(refusal, unknown)) {
+    } else if (is_final(refusal, no_such_member_count)) {
         if (process->must_discover && !process->options.rejoin &&
             strstr(refusal->message, "--replace") != NULL)
             log_info("with --rejoin, a node that has lost its data replaces the member of its "
@@ -237,20 +238,23 @@ static enum joining judge_response(struct process *process, const char *address,
     return JOINING_REFUSED;
 }
 
-/* The node first asks every address twice, once with each cluster key.  It never gives up once a
- * member has answered "no_such_member": a new attempt would reset the count of those answers, so
- * is_final might never reach its retry limit and report the error. */
 bool join_must_discover_again(const struct join_attempt *attempt)
 {
-    return attempt->n_requests >= 2 * attempt->n_addresses && attempt->n_unknown == 0 &&
-           attempt->elapsed_ms >= DISCOVER_AGAIN_MS;
+    /* Keep asking if a member has answered that the name in --replace is unknown.  The operator
+     * gets that error only after NO_SUCH_MEMBER_RETRIES such answers, and a new search would
+     * restart the count. */
+    if (attempt->n_unknown > 0)
+        return false;
+    /* There may be two cluster keys, so each address must be asked twice. */
+    bool has_tried_all = attempt->n_requests >= 2 * attempt->n_addresses;
+    return has_tried_all && attempt->elapsed_ms >= DISCOVER_AGAIN_MS;
 }
 
 static enum joining ask_members(struct process *process, struct question *question, char *why)
 {
     const struct address_list *join = &process->options.join;
     uint64_t logged_ms = 0, began_ms = clock_monotonic_ms();
-    unsigned unknown = 0, tries = 0;
+    unsigned no_such_member_count = 0, tries = 0;
     for (uint32_t i = 0;; i = (i + 1) % join->n) {
         struct http_client_response response;
         struct refusal refusal;
@@ -262,13 +266,13 @@ static enum joining ask_members(struct process *process, struct question *questi
         tries++;
         question_ask(question, key, join->at[i], &response);
         enum joining result =
-            judge_response(process, join->at[i], &response, &refusal, &unknown, why);
+            judge_response(process, join->at[i], &response, &refusal, &no_such_member_count, why);
         blob_unref(response.body);
         if (result != JOINING_RETRY)
             return result;
         log_waiting(&refusal, join->at[i], &logged_ms);
         question_pause(question, RETRY_MS);
-        const struct join_attempt attempt = { join->n, tries, unknown,
+        const struct join_attempt attempt = { join->n, tries, no_such_member_count,
                                               clock_monotonic_ms() - began_ms };
         if (process->must_discover && join_must_discover_again(&attempt))
             return JOINING_GIVEN_UP;
@@ -326,14 +330,6 @@ static bool awaits_same_members(const cJSON *whois, const struct identity *ident
     return tree_is_true(whois, "bootstrapping") && strcmp(members, identity->members) == 0;
 }
 
-/* Runs on a new witness.  Asks the nodes in --peers in turn, until one of them reports a cluster
- * id.
- *
- * The witness has computed a cluster id from its own flags, but peers that were restored from a
- * backup have a different id.  So the witness adopts the reported id, provided that the peer is
- * bootstrapping a cluster with the members that the witness expects.  Otherwise the witness keeps
- * its computed id.  If that id is wrong, the peers later refuse the witness as a node of another
- * cluster. */
 void server_ask_cluster_id(struct process *process)
 {
     const struct address_list *peers = &process->options.peers;
@@ -347,6 +343,8 @@ void server_ask_cluster_id(struct process *process)
         struct refusal refusal;
         question_ask(&question, tries / peers->n, address, &response);
         cJSON *json = cJSON_ParseWithLength((const char *)response.body->data, response.body->size);
+        /* A peer with other initial members, or one that has finished bootstrapping, may belong to
+         * an unrelated cluster.  Do not adopt its cluster id. */
         if (answer_id(json, "cluster_id", &cluster) && cluster != 0 &&
             awaits_same_members(json, identity))
             read_cluster(json, identity);

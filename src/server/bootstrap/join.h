@@ -9,12 +9,12 @@
 
 struct process;
 
-/* Asks the members in --join, in turn, until one admits this node.  Stores the cluster's id, its
- * initial members and this node's id in process->config.  If the cluster refuses the node for
- * good, returns false with a message in `why` (WHY_MAX bytes).
- *
- * Clears process->must_join when the node is admitted.  A node with --discover stops asking after
- * some seconds.  The flag then stays set, and the caller must discover the members again. */
+/* Asks the members in --join, in turn, to admit this node.  There are three outcomes:
+ *   - The node is admitted.  Stores the cluster's id, its initial members and this node's id in
+ *     process->config, clears process->must_join, and returns true.
+ *   - With --discover, nobody admits the node within some seconds.  Leaves process->must_join set,
+ *     and returns true.  The caller must discover the members again.
+ *   - The node is refused for good.  Returns false with a message in `why` (WHY_MAX bytes). */
 bool server_join(struct process *process, char *why);
 
 /* Gets the cluster id for a witness (a voter without data) that is an initial member of a new
@@ -30,8 +30,9 @@ void server_ask_cluster_id(struct process *process);
  * was one of the cluster's initial members. */
 bool server_has_joined(const struct identity *identity);
 
-/* A node with --discover looks for the cluster again if it has not been admitted after this long.
- * The members that it has found may have lost their data since. */
+/* A node with --discover repeats its search for the cluster if no member has admitted it within
+ * this time.  The members from the last search may have lost their data, and could then never admit
+ * it. */
 enum { DISCOVER_AGAIN_MS = 10 * 1000 };
 
 /* How far a node has got with asking `n_addresses` members to admit it. */

@@ -62,12 +62,10 @@ enum {
 struct locator {
     struct process *process;
     struct event *timer;
-    /* `round` counts how many times this node has polled the other nodes with GET /raft/whois.
-     *
-     * The node warns if a member has moved and its certificate does not name both the old and the
-     * new host.  To avoid flooding the log, the next such warning waits until `round` reaches
-     * `next_warning_round`. */
-    unsigned round, next_warning_round;
+    /* The number of times that this node has polled the other nodes with GET /raft/whois. */
+    unsigned round;
+    /* To avoid flooding the log, certificate warnings are suppressed until this round. */
+    unsigned next_warning_round;
     /* The node's state when the timer last fired.  `bootstrapping` is true if the node was waiting
      * for the initial members of a new cluster.  `seeks_leader` is true if it had no leader and was
      * not bootstrapping. */
@@ -81,10 +79,9 @@ struct locator {
         /* Peer TLS may be configured with several pre-shared keys ("cluster keys").  This is the
          * index of the key to try, modulo the number of keys. */
         unsigned key;
-        /* The random number that came with a join request fetched from `contact`.  This node sends
-         * the number back with the cluster's answer, to prove that the answer is not forged.  Join
-         * requests are fetched when the joining node cannot connect to any member itself
-         * (question.h). */
+        /* A random number from the new node at `contact`, if we are relaying its request to join
+         * (question.h).  We must send the number back with the cluster's response, or the new node
+         * rejects the response. */
         uint64_t ticket;
     } requests[REQUESTS_MAX];
 };
@@ -114,11 +111,8 @@ static bool is_live_member_address(const struct node *node, const char *contact)
     return false;
 }
 
-/* Handles a /raft/whois response that says member `id` is now at `raft_addr`.  Switches to the new
- * address if the member is silent at its old one.
- *
- * The TLS certificate on `connection` must name the old host as well as the new one.  If the new
- * host were enough, any node could use its own certificate to pose as a member that has moved. */
+/* Call when a reply to GET /raft/whois says that member `id` is now at `raft_addr`.  Switches to
+ * that address, unless this node has heard from the member within SILENT_MS. */
 static void note_address(struct locator *locator, struct bufferevent *connection, raft_id id,
                          const char *raft_addr)
 {
@@ -126,6 +120,8 @@ static void note_address(struct locator *locator, struct bufferevent *connection
     const char *known = node_address(node, id);
     if (known == NULL || strcmp(known, raft_addr) == 0 || !is_silent(node, id))
         return;
+    /* The certificate must name the member's old host too.  Without that check, any node with a
+     * valid certificate could claim to be a member that has moved. */
     if (certificate_matches_host(connection, known) &&
         certificate_matches_host(connection, raft_addr)) {
         node_member_moved(node, id, raft_addr);
@@ -160,10 +156,9 @@ static void on_answer_sent(void *arg, const struct http_client_response *respons
     request->client = NULL;
 }
 
-/* The last step in relaying a request for a new node that cannot connect to any member
- * (question.h).  This node has fetched the request from the new node, and has sent it to its own
- * raft port to be handled.  Now the response has arrived, so post it to the new node. */
-static void on_answered(void *arg, const struct http_client_response *response)
+/* Called with the cluster's response to a request that this node has relayed on behalf of a new
+ * node.  Posts the response to the new node. */
+static void on_relayed_response(void *arg, const struct http_client_response *response)
 {
     struct locate_request *request = arg;
     struct process *process = request->locator->process;
@@ -201,21 +196,22 @@ static void send_question(struct locate_request *slot, const char *address, stru
     slot->client = http_client_start(process->loop.base, &request, done, slot);
 }
 
-/* Relays a request from a new node that cannot connect to any member, for example because of a
- * firewall.  We have connected to the new node instead, and have fetched its request over
- * `connection` (question.h).  Now we send the request to our own raft port, where it is handled as
- * usual.
+/* Submits a request on behalf of a new node whose firewall blocks outgoing connections.  Such a
+ * node cannot send its request, so it embeds the request in its reply to our GET /raft/whois
+ * (question.h).
  *
- * The handler there will see our certificate, not the new node's.  So this function must check that
- * the new node's certificate matches the new node's raft address. */
-static void relay_question(struct locate_request *request, struct bufferevent *connection,
-                           const char *join)
+ * `connection` is our connection to the new node.  `join_body` is the body of its request to join,
+ * or "" if it only asks for the cluster's id. */
+static void relay_request(struct locate_request *slot, struct bufferevent *connection,
+                          const char *join_body)
 {
-    cJSON *json = cJSON_Parse(join);
-    const char *raft_addr = join[0] != '\0' ? answer_raft_addr(json) : request->contact;
+    cJSON *json = cJSON_Parse(join_body);
+    const char *raft_addr = join_body[0] != '\0' ? answer_raft_addr(json) : slot->contact;
+    /* Send the request to our own raft port, to reuse the normal handler.  That handler will see
+     * only our own certificate, so check the new node's certificate here. */
     if (raft_addr != NULL && certificate_matches_host(connection, raft_addr))
-        send_question(request, request->locator->process->options.raft_listen, slice_text(join),
-                      on_answered);
+        send_question(slot, slot->locator->process->options.raft_listen, slice_text(join_body),
+                      on_relayed_response);
     cJSON_Delete(json);
 }
 
@@ -244,30 +240,38 @@ static bool notify_if_rival(struct locate_request *request, struct bufferevent *
 
 /* ---- sending GET /raft/whois, and handling the answers */
 
+static void learn_addresses(struct locator *locator, struct bufferevent *connection,
+                            const cJSON *whois)
+{
+    const char *raft_addr = answer_raft_addr(whois);
+    uint64_t cluster, id;
+    if (locator->bootstrapping || !answer_id(whois, "cluster_id", &cluster) ||
+        !answer_id(whois, "id", &id))
+        return;
+    if (cluster != node_identity(locator->process->node)->cluster || raft_addr == NULL)
+        return;
+    note_address(locator, connection, id, raft_addr);
+    if (locator->seeks_leader)
+        greet_unknown_members(locator->process->node, whois);
+}
+
 static void on_reply(void *arg, const struct http_client_response *response)
 {
     struct locate_request *request = arg;
-    struct locator *locator = request->locator;
-    uint64_t cluster, id;
     request->client = NULL;
     if (response->status != 200)
         return;
     cJSON *json = cJSON_ParseWithLength((const char *)response->body->data, response->body->size);
     const char *join = tree_text(json, "join");
-    const char *raft_addr = answer_raft_addr(json);
     if (join != NULL && answer_id(json, "ticket", &request->ticket)) {
-        relay_question(request, response->connection, join);
-    } else if (notify_if_rival(request, response->connection, json)) {
-        /* Another cluster has taken over the address of one of our voters, so ignore the members
-         * and addresses in its answer.  The test of the cluster id below would not catch this case:
-         * nodes that lose their disks and restart with their old flags form a new cluster with the
-         * old id. */
-    } else if (!locator->bootstrapping && answer_id(json, "cluster_id", &cluster) &&
-               answer_id(json, "id", &id) &&
-               cluster == node_identity(locator->process->node)->cluster && raft_addr != NULL) {
-        note_address(locator, response->connection, id, raft_addr);
-        if (locator->seeks_leader)
-            greet_unknown_members(locator->process->node, json);
+        relay_request(request, response->connection, join);
+    } else {
+        bool is_rival = notify_if_rival(request, response->connection, json);
+        /* Never take addresses from a rival cluster, even if it has our cluster id.  Nodes that
+         * lose their disks and restart with the same command line form a new cluster with the old
+         * id. */
+        if (!is_rival)
+            learn_addresses(request->locator, response->connection, json);
     }
     cJSON_Delete(json);
 }

@@ -30,8 +30,7 @@
  * to deliver the request. */
 struct question {
     const struct process *process;
-    /* The raft addresses of the members that may answer the request.  If this node cannot connect
-     * to them, they may connect to this node and fetch the request. */
+    /* The raft addresses of the members from which this node accepts an answer. */
     const struct address_list *members;
     /* For a request to join the cluster, the JSON body.  If `join` is empty, the node sends GET
      * /raft/whois instead, to learn the cluster's id. */
@@ -42,34 +41,31 @@ struct question {
      * connection attempt has failed. */
     struct http_server *server;
     struct http_client *client; /* The outgoing request in progress, or NULL. */
-    /* A random number that guards against forged answers.  This node hands it out with the request
-     * when a member connects to `server`.  An answer is accepted only if it carries the same
-     * number. */
+    /* A random number that guards against forged answers on `server`.  A member gets the number
+     * when it fetches the request, and must send it back with the answer. */
     uint64_t ticket;
     /* The member's answer.  Its `body` is NULL until an answer has arrived. */
     struct http_client_response response;
 };
 
-/* Prepares a request that will be sent to one of `members`.  If `join` is not empty, it is the body
- * of a request to join the cluster.  Otherwise the request asks for the cluster's id.  All
- * arguments must stay valid until question_fini. */
+/* Prepares one of two requests, to be sent to one of `members`:
+ *   - If `join` is empty, GET /raft/whois, which asks for the cluster's id.
+ *   - Otherwise a request to join the cluster, with `join` as its body.
+ *
+ * All arguments must stay valid until question_fini. */
 void question_init(struct question *question, const struct process *process,
                    const struct address_list *members, struct slice join);
 void question_fini(struct question *question);
-/* Sends the question's HTTP request to the member at `address`, and blocks until the attempt has
- * ended.  The caller releases out->body, which is never NULL.
+/* Sends the request to the member at `address`, and blocks until the attempt has ended.  `key` is
+ * the index of the shared TLS secret to try (--cluster-key-file).  The caller releases out->body,
+ * which is never NULL.
  *
- * If a firewall blocks outgoing connections, a member can instead connect to this node, fetch the
- * request, and deliver the answer.  If that has happened meanwhile, `out` gets that member's
- * answer.
- *
- * If several cluster keys (the nodes' shared TLS secrets) are configured, `key` selects the one to
- * try. */
+ * If any member has posted an answer to `question->server` since an earlier attempt failed, returns
+ * that answer instead. */
 void question_ask(struct question *question, unsigned key, const char *address,
                   struct http_client_response *out);
-/* Waits `ms` milliseconds between two calls of question_ask.  If question_ask has failed to
- * connect, this node is now listening on its raft port.  A member may connect to that port during
- * the wait, fetch the request, and deliver the answer.  The wait then ends early. */
+/* Waits `ms` milliseconds before a retry of question_ask.  Use this function instead of sleeping,
+ * because it keeps serving incoming connections.  Returns early if a member posts the answer. */
 void question_pause(struct question *question, uint32_t ms);
 
 /* Builds an HTTP request for the raft port at `address`.  If `join` is empty, the request is GET
@@ -94,8 +90,9 @@ const char *answer_raft_addr(const cJSON *object);
 /* Reads the hexadecimal id in the field `name` of a JSON object.  Returns false if it is missing or
  * invalid. */
 bool answer_id(const cJSON *object, const char *name, uint64_t *out);
-/* Returns whether the TLS certificate at the other end of `connection` is valid for the host in
- * `address`.  Returns true if the connection is plain, or uses a cluster key. */
+/* Returns false if the other end of `connection` has a TLS certificate that is not valid for the
+ * host in `address`.  A connection without certificates (plain TCP, or TLS with a shared secret)
+ * passes. */
 bool certificate_matches_host(struct bufferevent *connection, const char *address);
 
 #endif

@@ -31,14 +31,13 @@ static bool read_occupant(const cJSON *whois, const char *contact, struct occupa
            answer_id(whois, "incarnation", &out->incarnation);
 }
 
-/* Stores the absolute path of this node's data directory in `survivor->data_dir`, or "" if there is
- * no directory or the path is too long.
- *
- * `holdfast doctor` turns the path DIR/NAME into a command with --data-dir DIR --id NAME.  DIR is
- * made absolute, so that the command works in any working directory.  NAME must remain the node's
- * name, so it is not resolved even if it is a symbolic link. */
+/* Joins the values of --data-dir and --id into an absolute path, and stores it in
+ * `survivor->data_dir`.  Stores "" if the node has no directory on disk, or the path is too
+ * long. */
 static void find_data_dir(const struct options *options, struct survivor *survivor)
 {
+    /* Resolve symbolic links only in --data-dir.  `holdfast doctor` prints a command that uses the
+     * last part of the path as --id, so that part must not change. */
     char *parent = options->storage == STORAGE_LMDB ? realpath(options->data_dir, NULL) : NULL;
     if (parent == NULL || snprintf(survivor->data_dir, sizeof survivor->data_dir, "%s/%s", parent,
                                    options->id) > SURVIVOR_PATH_MAX)

@@ -1,10 +1,10 @@
 /* survivor_notice.h - warns a new cluster that a node with older data still exists.
  *
- * If the initial members of a cluster all lose their disks, they may bootstrap a new, empty
- * cluster.  A member that had joined later still has the data, and is called a *survivor*.  The
- * survivor may find a node of the new cluster at the address of a former voter.  It then describes
- * itself to that node with POST /raft/survivor.  Both clusters can then alert the operator
- * (src/node/membership/survivors.h). */
+ * For example, A, B and C create a cluster, and D joins it.  A, B and C then lose their disks, and
+ * bootstrap a new, empty cluster.  D still has the old data, and is called a *survivor*.
+ *
+ * When D finds the new cluster at A's address, D describes itself to A with POST /raft/survivor.
+ * Both nodes can then alert the operator (src/node/membership/survivors.h). */
 #ifndef SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 #define SERVER_BOOTSTRAP_SURVIVOR_NOTICE_H
 
@@ -27,9 +27,9 @@
  * remote node. */
 bool survivor_notice_prepare(struct process *process, const char *contact, const cJSON *whois,
                              struct json *notice);
-/* If `request` is for /raft/survivor, it describes a survivor: a member of an earlier cluster that
- * still has that cluster's data.  Records the survivor, answers the request, and returns true.  For
- * any other path, returns false and leaves the request unanswered. */
+/* Handles POST /raft/survivor, in which a node reports that it still has the data of an earlier
+ * cluster.  Records the report, answers the request, and returns true.  For any other path, returns
+ * false and leaves the request unanswered. */
 bool survivor_notice_receive(struct node *node, struct http_request *request);
 
 #endif

@@ -199,12 +199,10 @@ static bool has_expired(const struct auth_token *token, uint64_t now_ms)
     return token->expires_ms != 0 && token->expires_ms <= now_ms;
 }
 
+/* Updates `next_expiry_ms`.  Call this whenever a token is stored, is deleted or expires. */
 static void find_next_expiry(struct identities *all)
 {
-    /* This function also runs when a token has just expired, and requests that are waiting with
-     * that token must then fail.  The node rechecks the permissions of waiting requests whenever
-     * the counter `changes` increases. */
-    all->changes++;
+    all->changes++; /* Makes the node recheck the permissions of waiting requests. */
     all->next_expiry_ms = 0;
     for (uint32_t i = 0; i < all->n_tokens; i++) {
         uint64_t expires_ms = all->tokens[i]->token.expires_ms;

@@ -20,16 +20,18 @@ void auth_store_fini(struct statemachine *sm);
 void auth_store_apply(struct statemachine *sm, const struct record *entry,
                       const struct command *command, uint64_t *work, struct command_result *result);
 /* Checks that the token named in `command` may run the command.  Returns ERR_UNAUTHENTICATED if the
- * token does not exist, or has expired according to `time_ms` or to the state's own clock.  Returns
- * ERR_FORBIDDEN if a permission is missing.  For a transaction, *failed_op is then the index of the
- * forbidden operation.
+ * token does not exist or has expired.  Returns ERR_FORBIDDEN if a permission is missing.  For a
+ * transaction, *failed_op is then the index of the forbidden operation.
+ *
+ * `time_ms` is the time stamp of the command's log entry, or 0 if it has none.  Expiry is judged at
+ * that time or at the newest time stamp applied so far, whichever is later.
  *
  * Ending a lease also needs write access to the lease's keys, which leases_authorize checks
  * later. */
 enum err auth_store_authorize(const struct statemachine *sm, uint64_t time_ms,
                               const struct command *command, uint32_t *failed_op);
-/* Sets *out to the permissions of `token`, which are valid until the next entry is applied.  An
- * unknown token has no permissions. */
+/* Sets *out to the permissions of `token`.  An unknown token has none.  *out stays valid only until
+ * the next entry is applied. */
 void auth_store_rights(const struct statemachine *sm, uint64_t token, struct auth_rights *out);
 /* Must be called after each applied entry.  Advances the replicated clock to the entry's time
  * stamp.  That clock determines when tokens expire. */

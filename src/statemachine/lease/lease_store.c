@@ -1,21 +1,21 @@
 /* lease_store.c - stores the leases, and which keys are bound to each of them.
  *
+ * There are three kinds of leases:
+ *   - A *granted* lease is created by a client, and any number of keys may share it.
+ *   - A key's *own lease* is created by a put with a time to live, for that key alone.
+ *   - A *placeholder* stands in for an unknown lease that an imported or restored key names.
+ *     It is removed once it has no keys left.
+ *
+ * Granted leases and placeholders are kept both in memory and on disk.  A key's own lease is only
+ * on disk (own_leases.c), and so are the bindings of keys to leases.
+ *
  *   table              key          value
  *   TABLE_LEASES       <id>         time to live, owner, log index of the grant, number of keys,
  *                                   last renewal
- *   TABLE_LEASES       0            statemachine_lease_clock and statemachine_election_ms
+ *   TABLE_LEASES       0            the clock on which leases expire (clock_row)
  *   TABLE_LEASE_KEYS   <id><key>    empty; the row says that the key is bound to the lease
  *
- * A key's row in TABLE_KEYS also names its lease.  The leases that clients have granted are kept in
- * memory as well.  Their keys are not, so a lease may have any number of keys.
- *
- * A put with a time to live creates an *own lease* for that key alone.  own_leases.c stores own
- * leases only on disk.  They have rows in TABLE_LEASE_KEYS like other leases.
- *
- * An import or a restore may meet a key that is bound to a lease that does not exist here.  It then
- * creates a *placeholder*: a lease with that id and with the flag `single`, kept in memory like a
- * granted lease.  A placeholder that has lost its last key is called *unused*.  Unused placeholders
- * are removed each time a log entry has been applied. */
+ * A key's row in TABLE_KEYS also names its lease. */
 #include "lease_store.h"
 
 #include "../auth/auth_store.h"
@@ -63,10 +63,8 @@ RB_HEAD(unused_leases, stored_lease);
 struct leases {
     struct leases_by_id all;
     struct leases_by_due due;
-    /* All leases, sorted by `lease.renewal` (statemachine_leases.h).  That field is normally the
-     * last Raft term whose leader may have answered a keepalive for the lease.  It is LEASE_SILENT
-     * if the lease has had no keepalive since a known time.  Those leases come first, and are
-     * sorted by their time to live. */
+    /* The same leases, in the order of compare_renewals.  A new leader uses this index to find the
+     * leases whose last keepalive was in an earlier term. */
     struct leases_by_renewal by_renewal;
     struct unused_leases unused;
     uint64_t clock_ms, election_ms;
@@ -74,18 +72,21 @@ struct leases {
     struct budget budget;
     uint64_t n_keys;
     struct own_leases own;
-    enum err store_error;  /* What leases_store_error returns. */
-    uint64_t converted_id; /* The last lease that leases_convert_placeholders has examined. */
+    /* The first failure to read a lease from disk, or OK.  It is never cleared. */
+    enum err store_error;
+    /* leases_convert_placeholders works in several calls.  The next call resumes after this lease
+     * id. */
+    uint64_t conversion_cursor;
 };
 
 /* These limits keep the time for applying one log entry short.  They affect what an entry does, so
  * all nodes must use the same numbers, or their states would diverge. */
 enum {
-    /* After an election, one entry starts the countdown of at most this many leases
-     * (start_inherited_countdowns). */
+    /* A new leader does not know when the leases had their last keepalives, so it starts their
+     * countdowns to expiry anew.  One log entry does that for at most this many leases. */
     COUNTDOWNS_PER_ENTRY = 4096,
-    /* A put with a time to live creates a lease for its key, which remains when the key is deleted.
-     * An entry removes at most this many such leftovers, plus one for each of its operations. */
+    /* Deleting a key that has a time to live leaves its lease behind.  One log entry removes at
+     * most this many such leases, plus one for each operation in the entry. */
     REMOVED_PER_ENTRY = 512,
 };
 
@@ -102,13 +103,14 @@ static int compare_due(const struct stored_lease *a, const struct stored_lease *
     return order != 0 ? order : compare_ids(a, b);
 }
 
-/* Orders leases by `renewal`, the term of their last keepalive.  Leases that have had no keepalive
- * since a known time have the value LEASE_SILENT there, and are ordered by time to live.  So
- * statemachine_silent_ttl_ms finds the shortest such time to live with one search. */
+/* Orders leases by `renewal`, the Raft term of their last keepalive. */
 static int compare_renewals(const struct stored_lease *a, const struct stored_lease *b)
 {
     uint64_t one = a->lease.renewal, other = b->lease.renewal;
-    if (one == other && one == LEASE_SILENT) {
+    /* LEASE_SILENT is not a term, but marks a lease that is counting down to expiry.  Order such
+     * leases by time to live: the leader looks up the shortest to estimate when the next lease will
+     * expire. */
+    if (one == LEASE_SILENT && other == LEASE_SILENT) {
         one = a->lease.info.ttl_ms;
         other = b->lease.info.ttl_ms;
     }
@@ -182,9 +184,12 @@ static struct stored_lease *find(const struct statemachine *sm, uint64_t id)
     return RB_FIND(leases_by_id, &sm->leases->all, &probe);
 }
 
-static bool is_unused(const struct stored_lease *stored)
+/* A placeholder is the lease that an import or a restore makes up for a key whose real lease is
+ * unknown. */
+static bool is_empty_placeholder(const struct stored_lease *stored)
 {
-    return stored->lease.info.single && stored->lease.n_keys == 0;
+    bool is_placeholder = stored->lease.info.single;
+    return is_placeholder && stored->lease.n_keys == 0;
 }
 
 /* Adds a copy of `lease` to the indexes in memory.  No lease with its id may be there yet. */
@@ -195,7 +200,7 @@ static void keep(struct leases *leases, const struct lease *lease)
     RB_INSERT(leases_by_id, &leases->all, stored);
     RB_INSERT(leases_by_due, &leases->due, stored);
     RB_INSERT(leases_by_renewal, &leases->by_renewal, stored);
-    if (is_unused(stored))
+    if (is_empty_placeholder(stored))
         RB_INSERT(unused_leases, &leases->unused, stored);
     leases->n++;
     leases->n_keys += lease->n_keys;
@@ -210,28 +215,28 @@ static void forget(struct leases *leases, struct stored_lease *stored)
     RB_REMOVE(leases_by_id, &leases->all, stored);
     RB_REMOVE(leases_by_due, &leases->due, stored);
     RB_REMOVE(leases_by_renewal, &leases->by_renewal, stored);
-    if (is_unused(stored))
+    if (is_empty_placeholder(stored))
         RB_REMOVE(unused_leases, &leases->unused, stored);
     free(stored);
 }
 
 /* ---- changing a lease both in memory and in its table */
 
-/* Returns the time of the current entry, on a clock that stands still during elections.  Granted
- * leases count down on this clock, because no client can renew a lease during an election. */
-static uint64_t granted_clock_ms(const struct statemachine *sm)
+/* Returns the replicated time of the log entry being applied, minus all time spent in elections.  A
+ * client cannot send keepalives during an election, so that time must not count against its
+ * leases. */
+static uint64_t clock_without_elections_ms(const struct statemachine *sm)
 {
     return sm->entry_clock_ms - sm->entry_election_ms;
 }
 
-/* Creates the lease that the current log entry grants.  Once the cluster has LEASES_MAX leases,
- * only an owner with comparatively few leases may create more (budget.h).  Returns ERR_TOO_LARGE if
- * the lease is refused for that reason. */
+/* Creates the lease that the current log entry grants.  Returns ERR_TOO_LARGE if there are too many
+ * leases, in total or for the client `info->owner` (budget.h). */
 static enum err create(struct statemachine *sm, const struct lease_info *info)
 {
     struct lease lease = { .info = *info,
                            .renewal = LEASE_SILENT,
-                           .silent_since_ms = granted_clock_ms(sm) };
+                           .silent_since_ms = clock_without_elections_ms(sm) };
     lease.info.granted = sm->applied + 1;
     if (!budget_allows(&sm->leases->budget, CLIENT_AUTHENTICATED_BIT | info->owner, 1))
         return ERR_TOO_LARGE;
@@ -283,33 +288,34 @@ static void save_binding(struct statemachine *sm, uint64_t id, struct slice key,
                    change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
 }
 
-/* Like save_binding, for an own lease (the lease that a put with a time to live creates for its
- * key).  Also sets a hint for the write buffer's estimate of how many LMDB pages a flush rewrites:
- * if `id` is close to the id of the previously written lease, their rows probably share a page.
- *
- * Call this function before writing the lease itself, or `id` would be compared with itself. */
+/* Like save_binding, for a lease that belongs to `key` alone.  Call this before the lease itself is
+ * written, or own_leases_is_near_last would compare `id` with itself instead of with the previously
+ * written lease. */
 static void save_own_binding(struct statemachine *sm, uint64_t id, struct slice key, int change)
 {
     struct write_buffer *open = &sm->mvcc.tables.open;
     bool wrote_adjacent_keys = open->writes_adjacent_keys;
+    /* The write buffer estimates how many LMDB pages a flush will rewrite.  If `id` is close to the
+     * last id written, the two rows probably share a page, so set the flag that lowers the
+     * estimate. */
     open->writes_adjacent_keys = own_leases_is_near_last(&sm->leases->own, id);
     save_binding(sm, id, key, change);
     open->writes_adjacent_keys = wrote_adjacent_keys;
 }
 
-/* Binds `key` to the lease `id` in memory if `change` is 1, or unbinds it if `change` is -1.
- * Returns false, and does nothing, if that lease is not in memory. */
+/* Binds `key` to the lease `id` if `change` is 1, or unbinds it if `change` is -1.  Works only for
+ * a lease that is kept in memory.  For any other `id`, does nothing and returns false. */
 static bool bind_key(struct statemachine *sm, uint64_t id, struct slice key, int change)
 {
     struct stored_lease *stored = find(sm, id);
     if (stored == NULL)
         return false;
     const struct lease before = stored->lease;
-    if (is_unused(stored))
+    if (is_empty_placeholder(stored))
         RB_REMOVE(unused_leases, &sm->leases->unused, stored);
     stored->lease.n_keys += (uint64_t)change;
     sm->leases->n_keys += (uint64_t)change;
-    if (is_unused(stored))
+    if (is_empty_placeholder(stored))
         RB_INSERT(unused_leases, &sm->leases->unused, stored);
     save(sm, &before, &stored->lease);
     save_binding(sm, id, key, change);
@@ -327,9 +333,8 @@ enum err leases_store_error(const struct statemachine *sm)
     return sm->leases->store_error;
 }
 
-/* Reads an "own lease" from disk: a lease that a put with a time to live has created for its key
- * alone.  Returns false if there is no such lease with this `id`, or if the read fails.
- * leases_store_error reports a failure of the store later. */
+/* Reads the lease `id` that a put with a time to live created for its key.  Returns false if there
+ * is no such lease.  A failed read also returns false, and is recorded for leases_store_error. */
 static bool find_own_lease(struct statemachine *sm, uint64_t id, struct own_lease *out)
 {
     enum err err = own_leases_get(&sm->leases->own, id, out);
@@ -347,9 +352,9 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     unsigned char lower[LEASE_ID_SIZE + KEY_SIZE_MAX + 1], upper[LEASE_ID_SIZE];
     struct walk_range range = { .lower = row_key(id, *key, lower), .keys_only = true };
     struct walk walk;
-    /* To seek past a key, the caller appends one byte to it.  `*key` can thus have KEY_SIZE_MAX + 1
-     * bytes, which is too long for `range.lower`.  In that case drop the extra byte, and use
-     * `range.after` to start after the remaining key.  That selects the same rows. */
+    /* A bound must not be longer than a real key, so shorten it.  If keys had at most 3 bytes, "at
+     * or after abcd" would select the same keys as "after abc".  `range.lower` then keeps only the
+     * lease id. */
     if (key->size > KEY_SIZE_MAX) {
         range.after = slice_of(lower, LEASE_ID_SIZE + KEY_SIZE_MAX);
         range.lower = slice_of(lower, LEASE_ID_SIZE);
@@ -402,20 +407,21 @@ enum err leases_authorize(struct statemachine *sm, uint64_t id, uint64_t token,
     return OK;
 }
 
-/* ---- orphaned leases, whose key has expired ahead of them (own_leases.h) */
+/* ---- orphans: single-key leases that are still stored although their key has expired */
 
-/* The key to which TABLE_LEASE_KEYS binds an own lease. */
-struct own_key {
+/* The result of looking up which key a single-key lease belongs to. */
+struct bound_key {
     struct slice name; /* Points into `buf`. */
-    /* True if the key no longer exists or has another lease, which makes the lease an orphan. */
+    /* True if the key no longer exists, or now has a different lease. */
     bool is_gone;
     struct version version; /* The key's latest version, unless `is_gone` is set. */
     unsigned char buf[KEY_SIZE_MAX + 1];
 };
 
-/* Finds the key of the own lease `id`, which must not be unused. */
-static enum err find_own_key(struct statemachine *sm, uint64_t id, struct own_key *out,
-                             uint64_t *work)
+/* Finds the key of the lease `id`, which a put with a time to live created for that key alone.
+ * Returns ERR_CORRUPT if TABLE_LEASE_KEYS has no row for the lease. */
+static enum err find_bound_key(struct statemachine *sm, uint64_t id, struct bound_key *out,
+                               uint64_t *work)
 {
     out->name = slice_of(out->buf, 0);
     enum err err = seek_key(sm, id, &out->name, out->buf, work);
@@ -428,14 +434,15 @@ static enum err find_own_key(struct statemachine *sm, uint64_t id, struct own_ke
     return out->is_gone && sm->leases->own.totals.n_orphaned == 0 ? ERR_CORRUPT : OK;
 }
 
-/* Returns ERR_NO_LEASE if `lease` is orphaned, because such a lease has ended as far as clients are
- * concerned.  Otherwise returns OK or an error of the store. */
+/* Returns ERR_NO_LEASE if `lease` is an orphan: a lease that is still on disk although its key has
+ * expired.  Otherwise returns OK or an error of the store. */
 static enum err refuse_orphan(struct statemachine *sm, const struct own_lease *lease)
 {
-    struct own_key key;
-    if (sm->leases->own.totals.n_orphaned == 0 || lease->is_unused)
+    struct bound_key key;
+    bool may_be_orphan = sm->leases->own.totals.n_orphaned != 0 && !lease->is_unused;
+    if (!may_be_orphan)
         return OK;
-    enum err err = find_own_key(sm, lease->id, &key, &(uint64_t){ UINT64_MAX });
+    enum err err = find_bound_key(sm, lease->id, &key, &(uint64_t){ UINT64_MAX });
     return err == OK && key.is_gone ? ERR_NO_LEASE : err;
 }
 
@@ -445,9 +452,10 @@ static void remove_orphan(struct statemachine *sm, const struct own_lease *lease
     own_leases_remove_orphan(&sm->leases->own, lease);
 }
 
-/* Removes the own lease `id` if it is still stored, because a restore or an import is about to
- * create another lease with that id.  The caller must know that the own lease has lost its key. */
-static void free_id_of_orphan(struct statemachine *sm, uint64_t id)
+/* Frees the lease id `id` for an import or a restore, which cannot choose its ids.  The id may
+ * still be taken by an orphan, a lease that is on disk although its key has expired.  No existing
+ * key may have the lease `id`. */
+static void remove_orphan_with_id(struct statemachine *sm, uint64_t id)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
     struct slice key = slice_of(buf, 0);
@@ -463,7 +471,7 @@ static void free_id_of_orphan(struct statemachine *sm, uint64_t id)
 /* ---- functions for transactions */
 
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t current,
-                        uint64_t as, uint64_t *work, int64_t *read_left)
+                        uint64_t token, uint64_t *work, int64_t *read_left)
 {
     const struct stored_lease *stored = find(sm, op->lease);
     struct own_lease own;
@@ -472,7 +480,7 @@ enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_
     if (op->ttl_ms == 0)
         return stored->lease.info.single
                    ? ERR_NO_LEASE
-                   : leases_authorize(sm, op->lease, as, ACCESS_WRITE, work, read_left);
+                   : leases_authorize(sm, op->lease, token, ACCESS_WRITE, work, read_left);
     /* A put with a time to live creates a lease for its key.  The command carries the new lease's
      * id, which is random and so should be unused.  If the id is in use, the same command must be
      * in the log twice.  Refuse the repeat. */
@@ -503,47 +511,40 @@ void leases_move(struct statemachine *sm, struct slice key, uint64_t from, uint6
     }
 }
 
-/* Moves `key` from the lease `had` back to the lease `has`, when a change of the key is rolled
- * back.  0 means no lease.  In two cases, the lease `had` is also removed:
- *   - The undone put had a time to live, and created the lease for this key alone.
- *   - An import or a restore created the lease for keys whose real lease is unknown (a
- *     placeholder), and this was its last key. */
-void leases_undo_move(void *arg, struct slice key, uint64_t had, uint64_t has)
+/* Rolls back a change that moved `key` from `old_lease` to `new_lease`.  0 means no lease. */
+void leases_undo_move(void *arg, struct slice key, uint64_t new_lease, uint64_t old_lease)
 {
     struct statemachine *sm = arg;
     struct own_lease own;
-    if (had == has)
+    if (new_lease == old_lease)
         return;
-    if (had != 0 && !bind_key(sm, had, key, -1) && find_own_lease(sm, had, &own)) {
-        save_own_binding(sm, had, key, -1);
+    if (new_lease != 0 && !bind_key(sm, new_lease, key, -1) &&
+        find_own_lease(sm, new_lease, &own)) {
+        /* The change being rolled back was a put with a time to live, which created `new_lease`. */
+        save_own_binding(sm, new_lease, key, -1);
         own_leases_remove(&sm->leases->own, &own);
     }
-    if (has != 0 && !bind_key(sm, has, key, 1) && find_own_lease(sm, has, &own)) {
-        save_own_binding(sm, has, key, 1);
+    if (old_lease != 0 && !bind_key(sm, old_lease, key, 1) && find_own_lease(sm, old_lease, &own)) {
+        save_own_binding(sm, old_lease, key, 1);
         note_store_error(sm, own_leases_undo_release(&sm->leases->own, &own));
     }
-    const struct stored_lease *stored = had != 0 ? find(sm, had) : NULL;
-    if (stored != NULL && is_unused(stored))
-        leases_drop(sm, had);
+    const struct stored_lease *stored = new_lease != 0 ? find(sm, new_lease) : NULL;
+    if (stored != NULL && is_empty_placeholder(stored))
+        leases_drop(sm, new_lease);
 }
 
-/* Called when a restore rolls back a committed change.  Moves `key` from the lease `had` back to
- * `has`, the lease that the key belonged to before that change.
- *
- * The lease `has` may have ended since, and its time to live is then no longer known.  In that
- * case, the function creates a placeholder lease with the same id.  A placeholder accepts no new
- * keys, and is removed with its last key.
- *
- * If `has` is still stored as an own lease, although its key had left it, that lease is orphaned.
- * The placeholder replaces the orphan. */
-void leases_undo_past_move(void *arg, struct slice key, uint64_t had, uint64_t has)
+/* The restore tool reaches an earlier revision by undoing the later changes one by one.  This
+ * callback undoes a change that moved `key` from `old_lease` to `new_lease`.  0 means no lease. */
+void leases_undo_past_move(void *arg, struct slice key, uint64_t new_lease, uint64_t old_lease)
 {
     struct statemachine *sm = arg;
-    if (has != 0 && has != had && find(sm, has) == NULL) {
-        free_id_of_orphan(sm, has);
-        set_placeholder(sm, has, sm->applied_term);
+    if (old_lease != 0 && old_lease != new_lease && find(sm, old_lease) == NULL) {
+        /* The old lease has ended since, and its time to live is no longer known.  Give the key a
+         * placeholder lease with the same id. */
+        remove_orphan_with_id(sm, old_lease);
+        set_placeholder(sm, old_lease, sm->applied_term);
     }
-    leases_undo_move(sm, key, had, has);
+    leases_undo_move(sm, key, new_lease, old_lease);
 }
 
 /* Returns the time until `lease` expires, but at least 1 ms.  A key stays past its deadline until a
@@ -570,8 +571,6 @@ enum err leases_report_time_left(struct statemachine *sm, uint64_t id, uint64_t 
     return OK;
 }
 
-/* Restarts the time to live of each key that the transaction has named in a KV_TOUCH.  The
- * operations have just read the same leases, so the reads here do not wait for the disk. */
 enum err leases_touch(struct statemachine *sm, const struct command *command,
                       struct command_result *result)
 {
@@ -580,6 +579,7 @@ enum err leases_touch(struct statemachine *sm, const struct command *command,
     bool has_touched = false;
     for (uint32_t i = 0; i < command->n; i++) {
         const struct kv_result *touch = &result->results[i];
+        /* This lookup does not wait for the disk, because the KV_TOUCH has just read the lease. */
         if (touch->type != KV_TOUCH || !find_own_lease(sm, touch->own_lease, &own))
             continue;
         own_leases_restart(all, &own, command->ops[i].ttl_ms, sm->entry_clock_ms);
@@ -690,35 +690,37 @@ enum err leases_check_end(struct statemachine *sm, const struct command *command
         return ERR_CONDITION_FAILED;
     /* A lease id can be reused: the leader may decide to expire lease 7, and before that command is
      * applied, a client may revoke lease 7 and have it granted again.  The new lease must survive.
-     * So the command carries `granted`, the log index of the grant that it means, or 0 to match any
-     * grant.
-     *
-     * A lease that a put created for one key is not in memory, so find() misses it and it matches
-     * no index.  COMMAND_EXPIRE expires such leases instead. */
-    bool is_same_grant =
-        find(sm, lease.info.id) != NULL && command->lease.granted == lease_grant_index(&lease);
-    return command->lease.granted == 0 || is_same_grant ? OK : ERR_NO_LEASE;
+     * So the command carries `granted`, the log index of the grant that it means, or 0 for any
+     * grant. */
+    if (command->lease.granted == 0)
+        return OK;
+    bool was_created_by_put = find(sm, lease.info.id) == NULL;
+    bool is_same_grant = !was_created_by_put && command->lease.granted == lease_grant_index(&lease);
+    return is_same_grant ? OK : ERR_NO_LEASE;
 }
 
-/* Returns true if the time to live of `lease` has run out by the clock of the current entry. */
+/* Returns true if `lease` has expired at `sm->entry_clock_ms`, the replicated time of the log entry
+ * being applied. */
 static bool has_run_out(const struct statemachine *sm, const struct own_lease *lease)
 {
     uint64_t start_ms = own_leases_start_ms(&sm->leases->own, lease);
     return start_ms + lease_ttl_with_drift_ms(lease->ttl_ms) <= sm->entry_clock_ms;
 }
 
-/* Handles the own lease `id`, whose stored deadline has passed.  Normally deletes the lease and its
- * key.  Adds the size of the key to *bytes. */
+/* Deletes the lease `id` and its one key, if the key's time to live has run out.  Adds the size of
+ * the key to *bytes. */
 static enum err expire_lease(struct statemachine *sm, uint64_t id, size_t *bytes, uint64_t *work)
 {
     struct own_leases *all = &sm->leases->own;
     struct own_lease lease;
-    struct own_key key;
+    struct bound_key key;
     enum err err = own_leases_get(all, id, &lease);
     mvcc_spend(&sm->mvcc, work, WORK_LOOKUP + 3 * WORK_ROW_MIN);
-    if (err != OK || lease.is_unused)
+    if (err != OK)
         return err;
-    err = find_own_key(sm, id, &key, work);
+    if (lease.is_unused)
+        return OK; /* The lease has no key any more, and leases_remove_unused will delete it. */
+    err = find_bound_key(sm, id, &key, work);
     if (err != OK)
         return err;
     if (key.is_gone) {
@@ -728,7 +730,8 @@ static enum err expire_lease(struct statemachine *sm, uint64_t id, size_t *bytes
         save_own_binding(sm, id, key.name, -1);
         own_leases_remove(all, &lease);
     } else {
-        /* A restore has given the lease its full time again, without moving its deadline. */
+        /* The deadline on disk has passed, but the lease has time left: a restore or an import has
+         * extended all leases without rewriting their deadlines.  Store the real deadline now. */
         own_leases_restart(all, &lease, lease.ttl_ms, own_leases_start_ms(all, &lease));
     }
     work_spend(work, WORK_LOOKUP + key_extra_work(key.name));
@@ -751,7 +754,8 @@ static enum err expire_earliest(struct statemachine *sm, uint64_t *work)
     return own_leases_find_earliest(all, work);
 }
 
-/* Deletes `key` if it has an own lease that has run out.  The lease stays behind as an orphan. */
+/* Deletes `key` if it was put with a time to live that has run out.  The key's lease stays on disk,
+ * counted as an orphan, until expire_earliest removes it. */
 static enum err expire_if_due(struct statemachine *sm, struct slice key, uint64_t *work)
 {
     struct version version;
@@ -771,9 +775,8 @@ static enum err expire_if_due(struct statemachine *sm, struct slice key, uint64_
 
 /* Applies a COMMAND_EXPIRE, which deletes keys whose time to live has run out.
  *
- * A client may extend a key's ttl after the leader has decided to propose this command.  That key
- * must survive, even if the command names it.  So each key's deadline is read now, and is compared
- * with the lease clock of the command's log entry. */
+ * A client may extend a key's time to live after the leader has proposed this command.  That key
+ * must survive, even if the command names it.  So each key's deadline is checked again here. */
 enum err leases_expire_keys(struct statemachine *sm, const struct command *command, uint64_t *work,
                             struct command_result *result)
 {
@@ -805,12 +808,12 @@ static const struct restored_ttl *find_restored_ttl(const struct restore_point *
 enum err leases_convert_placeholders(struct statemachine *sm, const struct restore_point *point,
                                      uint64_t *work, bool *done)
 {
-    const struct lease *lease = statemachine_next_lease(sm, sm->leases->converted_id);
+    const struct lease *lease = statemachine_next_lease(sm, sm->leases->conversion_cursor);
     for (; lease != NULL && *work > 0;
-         lease = statemachine_next_lease(sm, sm->leases->converted_id)) {
+         lease = statemachine_next_lease(sm, sm->leases->conversion_cursor)) {
         struct lease_info info = lease->info;
         const struct restored_ttl *restored = find_restored_ttl(point, info.id);
-        sm->leases->converted_id = info.id;
+        sm->leases->conversion_cursor = info.id;
         work_spend(work, WORK_RECORD);
         if (restored != NULL)
             info.ttl_ms = restored->ttl_ms;
@@ -830,7 +833,7 @@ enum err leases_convert_placeholders(struct statemachine *sm, const struct resto
 void leases_move_imported(struct statemachine *sm, struct slice key, uint64_t from, uint64_t to)
 {
     if (to != 0 && find(sm, to) == NULL) {
-        free_id_of_orphan(sm, to);
+        remove_orphan_with_id(sm, to);
         set_placeholder(sm, to, sm->term);
     }
     leases_move(sm, key, from, to);
@@ -841,7 +844,7 @@ void leases_set_imported(struct statemachine *sm, const struct lease_info *info)
     const struct lease_info own = { .id = info->id,
                                     .ttl_ms = info->ttl_ms,
                                     .granted = sm->applied + 1 };
-    free_id_of_orphan(sm, info->id);
+    remove_orphan_with_id(sm, info->id);
     replace(sm, &own, sm->term);
 }
 
@@ -893,26 +896,24 @@ void leases_restart_all(struct statemachine *sm)
     own_leases_restart_all(&sm->leases->own, sm->entry_clock_ms);
 }
 
-/* Returns the lease with the smallest `lease.renewal` that is at least `renewal`, or NULL if there
- * is none. */
-static struct stored_lease *first_renewed(const struct statemachine *sm, uint64_t renewal)
+static struct stored_lease *first_renewed_since(const struct statemachine *sm, raft_term term)
 {
-    struct stored_lease probe = { .lease.renewal = renewal };
+    struct stored_lease probe = { .lease.renewal = term };
     return RB_NFIND(leases_by_renewal, &sm->leases->by_renewal, &probe);
 }
 
-/* Returns a lease that was last renewed under a leader before `term`, and whose countdown has not
- * been started since.  Returns NULL if there is none.  `renewal` holds the term of the last
- * renewal, or LEASE_SILENT (0) once the countdown has started, so the search begins above that
- * value. */
+/* Returns a lease whose `renewal`, the Raft term of its last keepalive, is before `term`.  Returns
+ * NULL if there is none. */
 static struct stored_lease *first_inherited(const struct statemachine *sm, raft_term term)
 {
-    struct stored_lease *stored = first_renewed(sm, LEASE_SILENT + 1);
+    /* Skip the leases whose `renewal` is LEASE_SILENT (0), which is a marker and not a term. */
+    struct stored_lease *stored = first_renewed_since(sm, LEASE_SILENT + 1);
     return stored != NULL && stored->lease.renewal < term ? stored : NULL;
 }
 
-/* Encodes the row that stores the lease clock.  If `election_ms` is 0, the row has only the first 8
- * bytes, which is also the format found in early backups. */
+/* Encodes the replicated clock on which leases expire: `clock_ms`, then `election_ms`, the part of
+ * that time that was spent in elections.  The second field is left out if it is 0.  Backups in an
+ * early format also lack that field. */
 static struct slice clock_row(const struct leases *leases, unsigned char out[CLOCK_ROW_MAX])
 {
     little_endian_put(out, leases->clock_ms, 8);
@@ -921,18 +922,18 @@ static struct slice clock_row(const struct leases *leases, unsigned char out[CLO
                                  : NO_ROW;
 }
 
-/* Advances the stored lease clock to the time of the current log entry.  Call this only when the
- * entry is fully applied.  A crash in the middle of an entry makes the node apply it again, so a
- * clock that was stored earlier would advance twice for that entry.
+/* Advances the stored clock, on which leases expire, by the current log entry's `elapsed_ms`.
  *
- * The clock stands still while no lease exists.  Otherwise a cluster without leases would rewrite
- * the clock's row in every flush. */
+ * Call this only when the entry is fully applied.  Otherwise a crash could make the node apply the
+ * entry again, and add `elapsed_ms` twice. */
 static void advance_clock(struct statemachine *sm)
 {
     unsigned char key[LEASE_ID_SIZE], old[CLOCK_ROW_MAX], row[CLOCK_ROW_MAX];
     struct leases *leases = sm->leases;
-    if (leases->clock_ms == sm->entry_clock_ms ||
-        (leases->n == 0 && own_leases_is_empty(&leases->own)))
+    if (leases->clock_ms == sm->entry_clock_ms)
+        return;
+    /* Stop the clock while no lease exists, or every flush would rewrite its row for nothing. */
+    if (leases->n == 0 && own_leases_is_empty(&leases->own))
         return;
     const struct slice before = clock_row(leases, old);
     leases->clock_ms = sm->entry_clock_ms;
@@ -941,34 +942,38 @@ static void advance_clock(struct statemachine *sm)
                    clock_row(leases, row));
 }
 
-/* Starts the countdown for the leases that were last renewed under an earlier leader.  Keepalives
- * are not logged, so the time of such a lease's last keepalive is unknown.  The countdown therefore
- * starts at the time of the current log entry.
- *
- * That is safe, because no keepalive can be more recent.  Earlier leaders stopped answering
- * keepalives before the current leader was elected.  And the current leader has answered none for
- * this lease, or it would have logged a COMMAND_RENEW_LEASE first. */
+/* Starts the countdown to expiry for the leases whose last keepalive went to an earlier leader.
+ * Most keepalives are not logged, so the exact time is unknown.  The countdown starts now, which
+ * can only make a lease last longer. */
 static void start_inherited_countdowns(struct statemachine *sm, uint64_t *work)
 {
     for (int n = 0; n < COUNTDOWNS_PER_ENTRY; n++) {
         struct stored_lease *stored = first_inherited(sm, sm->term);
         if (stored == NULL)
             return;
-        set_renewal(sm, stored, LEASE_SILENT, granted_clock_ms(sm));
+        /* Counting from now cannot expire the lease too early, because it has had no keepalive in
+         * this term.  A leader logs each lease's first keepalive of a term, which would have
+         * updated `renewal`. */
+        set_renewal(sm, stored, LEASE_SILENT, clock_without_elections_ms(sm));
+        work_spend(work, WORK_RECORD);
+    }
+}
+
+/* Removes placeholders that have no keys left.  A placeholder stands in for the unknown lease of an
+ * imported or restored key. */
+static void remove_empty_placeholders(struct statemachine *sm, uint64_t *work)
+{
+    /* Limit the removals, so that this log entry is quick to apply.  Later entries do the rest. */
+    uint32_t removals_max = version_rules(statemachine_version(sm))->steps_max - 1;
+    for (uint32_t i = 0; i < removals_max && !RB_EMPTY(&sm->leases->unused); i++) {
+        leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
         work_spend(work, WORK_RECORD);
     }
 }
 
 void leases_applied(struct statemachine *sm, uint64_t *work)
 {
-    /* An import or a restore creates a placeholder lease for a key whose real lease is unknown.
-     * `unused` holds the placeholders that have no keys left.  Remove at most `max` of them now, so
-     * that one log entry does not take too long.  Later entries remove the rest. */
-    uint32_t max = version_rules(statemachine_version(sm))->steps_max - 1;
-    for (uint32_t i = 0; i < max && !RB_EMPTY(&sm->leases->unused); i++) {
-        leases_drop(sm, RB_MIN(unused_leases, &sm->leases->unused)->lease.info.id);
-        work_spend(work, WORK_RECORD);
-    }
+    remove_empty_placeholders(sm, work);
     start_inherited_countdowns(sm, work);
     advance_clock(sm);
     if (own_leases_is_empty(&sm->leases->own))
@@ -992,7 +997,7 @@ uint64_t statemachine_election_ms(const struct statemachine *sm)
 
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm)
 {
-    const struct stored_lease *first = first_renewed(sm, LEASE_SILENT);
+    const struct stored_lease *first = first_renewed_since(sm, LEASE_SILENT);
     bool found = first != NULL && first->lease.renewal == LEASE_SILENT;
     return found ? first->lease.info.ttl_ms : UINT64_MAX;
 }
@@ -1031,9 +1036,9 @@ enum err leases_list_due_keys(struct statemachine *sm, uint64_t clock_ms, struct
     return err;
 }
 
-/* When a lease ends, reads may treat all its keys as gone while they are still being deleted.  The
- * lease is then still stored, and its id is in `mvcc.ending_lease`.  Return NULL for that lease, or
- * a keepalive could succeed although the keys are gone. */
+/* `mvcc.ending_lease` is a lease that has ended, but stays stored until all its keys are deleted.
+ * Reads already report those keys as gone.  So return NULL for that lease, or a keepalive could
+ * succeed although the keys are gone. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id)
 {
     struct stored_lease *stored = find(sm, id);
@@ -1134,9 +1139,9 @@ static enum err load_clock(struct statemachine *sm)
     return OK;
 }
 
-/* Loads the leases that clients have granted.  The table also holds the leases that belong to a
- * single key (own_leases.c), which stay on disk and may number millions.  All their rows are stored
- * under the id 0, so the walk skips them by starting at the id 1. */
+/* Loads the leases into memory, except those that puts with a time to live have created
+ * (own_leases.c).  Those may number millions, and stay on disk.  Their row keys all begin with the
+ * id 0, so the walk starts at the id 1. */
 static enum err load_granted(struct statemachine *sm)
 {
     unsigned char lower[LEASE_ID_SIZE];
@@ -1165,29 +1170,32 @@ enum err leases_load(struct statemachine *sm)
     return err == OK ? own_leases_load(&sm->leases->own, &sm->mvcc) : err;
 }
 
-/* If the used or orphaned lease `id` is orphaned, adds the checksum of its row in TABLE_LEASE_KEYS
- * to *sum. */
-static enum err add_orphaned_binding(struct statemachine *sm, uint64_t id, uint64_t *sum)
+/* `id` is a lease that was created for one key.  If that key has expired, its row in
+ * TABLE_LEASE_KEYS is a leftover.  Adds the checksum of such a row to *leftovers_checksum, so that
+ * the verification of the table does not mistake the row for damage. */
+static enum err add_leftover_checksum(struct statemachine *sm, uint64_t id,
+                                      uint64_t *leftovers_checksum)
 {
     unsigned char buf[LEASE_ID_SIZE + KEY_SIZE_MAX];
-    struct own_key key;
-    enum err err = find_own_key(sm, id, &key, &(uint64_t){ UINT64_MAX });
+    struct bound_key key;
+    enum err err = find_bound_key(sm, id, &key, &(uint64_t){ UINT64_MAX });
     if (err == OK && key.is_gone)
-        *sum += row_checksum(TABLE_LEASE_KEYS, row_key(id, key.name, buf), slice_text(""));
+        *leftovers_checksum +=
+            row_checksum(TABLE_LEASE_KEYS, row_key(id, key.name, buf), slice_text(""));
     return err;
 }
 
-enum err leases_verify(struct statemachine *sm, uint64_t *orphaned_bindings)
+enum err leases_verify(struct statemachine *sm, uint64_t *leftovers_checksum)
 {
     struct own_leases *all = &sm->leases->own;
     struct own_lease own = { 0 };
     enum err err = own_leases_verify(all);
-    *orphaned_bindings = 0;
+    *leftovers_checksum = 0;
     while (err == OK && all->totals.n_orphaned > 0) {
         size_t mark = tables_copy_count(&sm->mvcc.tables);
         err = own_leases_next(all, own.id, &own);
         if (err == OK && !own.is_unused)
-            err = add_orphaned_binding(sm, own.id, orphaned_bindings);
+            err = add_leftover_checksum(sm, own.id, leftovers_checksum);
         tables_free_copies_since(&sm->mvcc.tables, mark);
     }
     return err == ERR_NOT_FOUND ? OK : err;

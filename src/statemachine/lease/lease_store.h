@@ -22,36 +22,39 @@ struct statemachine;
 
 MUST_CHECK enum err leases_load(struct statemachine *sm);
 void leases_fini(struct statemachine *sm);
-/* Verifies the "own leases", which are created for single keys that have a time to live.  Returns
- * ERR_CORRUPT if the stored leases, their deadlines and their totals do not agree.
+/* Verifies the leases that puts with a time to live have created (own_leases.h).  Returns
+ * ERR_CORRUPT if they disagree with their index of deadlines or with their stored counts.
  *
- * An orphaned lease (own_leases.h) has a row in TABLE_LEASE_KEYS although its key is gone.  The
- * function sets *orphaned_bindings to the sum of the checksums of those rows. */
-MUST_CHECK enum err leases_verify(struct statemachine *sm, uint64_t *orphaned_bindings);
-/* Like statemachine_read_lease and statemachine_read_next_lease, but the store's read transaction
- * stays open. */
+ * The caller verifies TABLE_LEASE_KEYS by comparing its checksum with that of the existing keys.
+ * But the table may still have rows for expired keys.  *leftovers_checksum receives the sum of the
+ * checksums of those rows, which is the difference to expect. */
+MUST_CHECK enum err leases_verify(struct statemachine *sm, uint64_t *leftovers_checksum);
+/* leases_read reads the lease `id`, and leases_read_next the lease with the smallest id above `id`.
+ * Both return ERR_NO_LEASE if there is none.  They leave the store's read transaction open, for the
+ * caller to end with tables_end_read. */
 MUST_CHECK enum err leases_read(struct statemachine *sm, uint64_t id, struct lease *out);
 MUST_CHECK enum err leases_read_next(struct statemachine *sm, uint64_t id, struct lease *out);
 MUST_CHECK enum err leases_find_next_key_expiry(struct statemachine *sm, uint64_t *work);
 MUST_CHECK enum err leases_list_due_keys(struct statemachine *sm, uint64_t clock_ms,
                                          struct due_cursor *cursor, struct kv_page *keys,
                                          uint64_t *work);
-/* Some functions, such as leases_move, read from the store but have no way to return an error.
- * They record it instead.  Returns the first error that was recorded (ERR_CORRUPT or ERR_IO), or
- * OK.  The error is never cleared. */
+/* Returns the first read error (ERR_CORRUPT or ERR_IO) that was recorded by a function that cannot
+ * return it, such as leases_move.  Returns OK if there was none.  The error is never cleared. */
 MUST_CHECK enum err leases_store_error(const struct statemachine *sm);
 
 void leases_grant(struct statemachine *sm, const struct command *command,
                   struct command_result *result);
-/* Applies a COMMAND_RENEW_LEASE, which is a keepalive that went through the log.  Returns
- * ERR_NO_LEASE if the lease does not exist.  The effect depends on the kind of lease:
- *   - A lease that a put has created for a single key: restarts its time to live.
- *   - A lease that a client has created: records that the lease had a keepalive in the current
- *     term.  The leader logs only the lease's first keepalive of each term, and keeps the deadline
- *     in its own memory.  Without this record, the next leader would assume that the lease had no
- *     keepalives, and would expire it too early. */
+/* Applies a COMMAND_RENEW_LEASE, a keepalive that went through the log.  Returns ERR_NO_LEASE if
+ * the lease does not exist.
+ *
+ * If the lease holds the time to live of a single key, restarts its countdown.
+ *
+ * For any other lease, records that it had a keepalive in the current Raft term.  Later keepalives
+ * of this term are not logged.  The record tells the next leader that there may have been some, so
+ * that it restarts the countdown. */
 enum err leases_renew(struct statemachine *sm, uint64_t id);
-/* Applies a COMMAND_EXPIRE, in one call.  The caller must then call mvcc_commit. */
+/* Applies a COMMAND_EXPIRE, but leaves mvcc_commit to the caller.  Does not pause when the time
+ * budget `*work` runs out. */
 MUST_CHECK enum err leases_expire_keys(struct statemachine *sm, const struct command *command,
                                        uint64_t *work, struct command_result *result);
 /* Gives every lease its full time to live again, as if it had just been renewed. */
@@ -74,24 +77,26 @@ enum err leases_check_end(struct statemachine *sm, const struct command *command
 /* Returns true if `key` has the form NAME/LEASE of a lock's key (lock_key.h), and that lease
  * exists. */
 bool leases_is_lock_key(const struct statemachine *sm, struct slice key);
-/* Removes a granted lease, whose keys must be gone already.  Does nothing if there is no such
- * lease. */
+/* Removes the lease `id` from memory and from disk.  The caller must have unbound all its keys.
+ * Ignores the lease that a put with a time to live creates, which is only on disk
+ * (own_leases.h). */
 void leases_drop(struct statemachine *sm, uint64_t id);
 /* Call when a put with a time to live has failed.  Removes the lease that leases_prepare created
  * for the put's key. */
 void leases_discard(struct statemachine *sm, uint64_t id);
 
-/* Prepares the lease `op->lease` before a put binds a key to it.  `current` is the key's present
- * lease.  `as` is the id of the requester's token, or 0 to skip the permission check.
+/* Creates or checks the lease to which the put `op` will bind its key.
  *
- * If `op` has a time to live, the function creates the lease, for this key alone.  It returns
- * ERR_BAD_REQUEST if the lease id is in use.
+ * If the put has a time to live, creates a lease with the id `op->lease`.  Returns ERR_BAD_REQUEST
+ * if that id is in use.
  *
- * If `op` has no time to live, the lease must exist.  A lease that was created for one key alone is
- * accepted only if it is `current`.  Otherwise the function returns ERR_NO_LEASE.  If the lease can
- * be shared, the requester must be allowed to write all of its keys (leases_authorize). */
+ * Otherwise `op->lease` must be a granted lease, or the key's present lease, `current`.  Returns
+ * ERR_NO_LEASE if it is neither.
+ *
+ * For a granted lease, also checks that `token` may write every key of the lease.  That check has
+ * the errors and the budgets of leases_authorize, below. */
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t current,
-                        uint64_t as, uint64_t *work, int64_t *read_left);
+                        uint64_t token, uint64_t *work, int64_t *read_left);
 /* Checks that the token with the id `token` has `access` to every key of lease `id`, and returns
  * ERR_FORBIDDEN if not.  A `token` of 0 always passes.  The cost of the check is subtracted from
  * both the time budget `*work` and the transaction's read budget `*read_left`.  Returns
@@ -134,13 +139,13 @@ void leases_applied(struct statemachine *sm, uint64_t *work);
 /* Returns true if leases_remove_unused has work left: a lease that was created for one key has lost
  * that key. */
 bool leases_have_unused(const struct statemachine *sm);
-/* Converts leases after a restore.  Call it until it sets *done.
+/* Finishes the leases after a restore.  Call it until it sets *done.
  *
- * If a restored key names an unknown lease, the restore creates a placeholder lease in memory.
- * With backups of an early format, that happens for every key with a time to live.  This function
- * replaces each placeholder that has exactly one key by the kind of lease that a put with a time to
- * live creates.  That kind is stored only on disk, and KV_TOUCH can restart it.  A placeholder
- * that `point->ttls` lists gets that time to live. */
+ * If a restored key names a lease that no longer exists, the restore has made up a *placeholder*
+ * lease in memory.  A placeholder with exactly one key is just a time to live for that key, so this
+ * function moves it to disk, where such leases are kept (own_leases.h).
+ *
+ * Any lease that `point->ttls` lists gets the time to live given there. */
 MUST_CHECK enum err leases_convert_placeholders(struct statemachine *sm,
                                                 const struct restore_point *point, uint64_t *work,
                                                 bool *done);

@@ -1,20 +1,20 @@
 /* own_leases.c - stores the leases that belong to one key each, and their deadlines.
  *
- * The rows are in TABLE_LEASES.  Their keys begin with the id 0, which no lease has, and a letter:
- *
- *   key                     value
- *   0 'd' <deadline> <id>   empty; these rows sort the leases by deadline
- *   0 'o' <id>              time to live, start, and the link in the stack of unused leases
- *   0 't'                   the totals (struct own_totals)
- *
  * A transaction that deletes a key may still fail, and the rollback must then give the key its old
  * deadline back.  So a lease that loses its key is only marked as *unused*.  It is removed later,
  * when a rollback is no longer possible.
  *
- * One log entry can delete millions of keys, too many to list their leases in memory.  Instead, the
- * unused leases form a stack: the row of each one has the id of the next.  Every lease's row
- * already has a field for that id, so deletes work even on a full disk.  A rollback undoes the
- * newest change first, so it always needs the lease at the top of the stack. */
+ * One log entry can delete millions of keys, too many to list their leases in memory.  So the
+ * unused leases form a stack on disk, linked by their ids (`next_unused`).  A stack is enough,
+ * because a rollback undoes the newest change first.
+ *
+ * The rows are in TABLE_LEASES.  Their keys begin with the id 0, which no lease has, and a letter
+ * that selects a *section* of the table:
+ *
+ *   key                     value
+ *   0 'd' <deadline> <id>   empty; these rows sort the leases by deadline
+ *   0 'o' <id>              the lease (struct own_lease)
+ *   0 't'                   the totals (struct own_totals) */
 #include "own_leases.h"
 
 #include "../mvcc/rows.h"
@@ -82,6 +82,8 @@ static struct slice encode(const struct own_lease *lease, unsigned char out[OWN_
         return NO_ROW;
     little_endian_put(out, lease->ttl_ms, 8);
     little_endian_put(out + 8, lease->started_ms, 8);
+    /* Store `next_unused` even while it is 0.  Marking the lease as unused then does not enlarge
+     * the row, and so works on a full disk. */
     little_endian_put(out + 16, lease->next_unused, 8);
     out[24] = lease->is_unused;
     return slice_of(out, OWN_LEASE_ROW_SIZE);
@@ -103,8 +105,8 @@ static enum err decode(struct slice key, struct slice row, struct own_lease *out
     return out->id != 0 && is_ttl_valid ? OK : ERR_CORRUPT;
 }
 
-/* Returns NO_ROW if all totals are 0, because the row is then not stored.  The row omits
- * `n_orphaned` while that is 0. */
+/* Encodes `totals` as a table row in `out`.  The last field, `n_orphaned`, is left out if it is 0.
+ * If all fields are 0, returns NO_ROW, so that nothing is stored. */
 static struct slice encode_totals(const struct own_totals *totals, unsigned char out[TOTALS_SIZE])
 {
     little_endian_put(out, totals->n_used, 8);
@@ -184,26 +186,28 @@ uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_leas
     return max_u64(lease->started_ms, all->totals.all_restarted_ms);
 }
 
-/* An iterator over one kind of row in TABLE_LEASES, such as the deadlines (SECTION_DEADLINES).
- *
- * The iterator skips rows that the write buffer marks as deleted, and does so even after the time
- * budget `*work` has run out.  Nodes flush at different times, so they have different numbers of
- * such rows.  If the budget could end the search, nodes would find different leases. */
+/* An iterator over one kind of row in TABLE_LEASES, such as the deadlines (SECTION_DEADLINES). */
 struct section_walk {
     struct walk walk;
     unsigned char lower[SECTION_SIZE], upper[SECTION_SIZE];
 };
 
+/* Advances `walk` past the tombstones of deleted rows in the write buffer. */
 static enum err skip_deleted(struct own_leases *all, struct walk *walk, uint64_t *work)
 {
+    /* Never stop early.  The number of tombstones differs between nodes, because each node flushes
+     * at its own pace.  All nodes must still reach the same row, to expire the same leases. */
     uint64_t unlimited = UINT64_MAX;
     enum err err = mvcc_skip_tombstones(all->mvcc, walk, &unlimited);
     mvcc_spend(all->mvcc, work, 1 + UINT64_MAX - unlimited);
     return err;
 }
 
-/* Opens the walk at the section's first row whose key is above `after`.  The caller must call
- * walk_close, even after an error. */
+/* Opens `rows`, an iterator over one kind of row in TABLE_LEASES.  `section` is SECTION_LEASES or
+ * SECTION_DEADLINES.  The iterator starts at the first row whose key is greater than `after`.
+ * `after` is a whole row key, or NO_ROW to start at the beginning.
+ *
+ * The caller must call walk_close on `rows->walk`, even after an error. */
 static enum err section_open(struct own_leases *all, struct section_walk *rows, char section,
                              struct slice after, uint64_t *work)
 {

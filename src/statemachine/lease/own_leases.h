@@ -1,15 +1,18 @@
 /* own_leases.h - stores the times to live of single keys on disk, sorted by deadline.
  *
- * A put with a time to live creates an *own lease*: a lease for that key alone.  Own leases take no
- * memory, so only the disk limits their number.  lease_store.c is the only user of this module.
+ * A put with a time to live gives its key its *own lease*, which no other key shares.  These leases
+ * take no memory, so only the disk limits their number.  Each is in one of three states:
  *
- * A COMMAND_EXPIRE that names its keys deletes them without changing the rows of their leases. Such
- * a lease is *orphaned*.  Its rows look like those of a used lease, but its deadline has passed,
- * and its key is gone or has another lease.  A COMMAND_EXPIRE that names no keys removes the lease
- * later.  src/node/requests/expiry_backlog.h explains why that is faster.
+ *   in use     The key exists and is bound to the lease.
+ *   unused     The key was deleted or got another lease.  The lease is kept for a rollback.
+ *   orphaned   The key has expired.  The lease's rows are unchanged, and are removed later.
  *
- * Any error from these functions means that the store has failed, except for the errors that a
- * function's comment names.  All times are values of the lease clock (statemachine_lease_clock). */
+ * Orphans arise when many keys expire at once.  Deleting the keys first and the leases afterwards
+ * rewrites fewer pages than deleting them in pairs (src/node/requests/expiry_backlog.h).
+ *
+ * Any error from these functions means that the store has failed, unless a function's comment names
+ * that error.  All times are values of the lease clock (statemachine_lease_clock).  lease_store.c
+ * is the only user of this module. */
 #ifndef STATEMACHINE_LEASE_OWN_LEASES_H
 #define STATEMACHINE_LEASE_OWN_LEASES_H
 
@@ -30,18 +33,25 @@ struct own_lease {
 
 struct own_leases {
     struct mvcc *mvcc;
-    /* The next four fields are replicated, and are stored in one row. */
+    /* The totals are replicated, and are stored together in one row. */
     struct own_totals {
-        /* The number of leases whose key still exists and is bound to them. */
+        /* The number of keys that exist and have a lease of their own. */
         uint64_t n_used;
-        uint64_t first_unused; /* The id at the top of the stack of unused leases, or 0. */
+        /* A lease whose key is deleted or gets another lease is kept, in case that change is rolled
+         * back.  Such leases form a list, newest first.  `first_unused` is the id at its head, or
+         * 0. */
+        uint64_t first_unused;
         /* When all times to live were last restarted, after a restore, a recovery or an import. */
         uint64_t all_restarted_ms;
-        uint64_t n_orphaned; /* The number of orphaned leases, which `n_used` does not include. */
+        /* The number of orphans.  When many keys expire at once, the keys are deleted first and
+         * their leases later.  In between, such a lease is an orphan. */
+        uint64_t n_orphaned;
     } totals;
 
     /* The remaining fields are local to this node, so no command's result may depend on them. */
-    uint64_t earliest_ms;     /* No deadline is earlier than this.  UINT64_MAX if there is none. */
+    /* A lower bound on the deadlines of all stored leases.  UINT64_MAX means that no lease is
+     * stored. */
+    uint64_t earliest_ms;
     uint64_t last_written_id; /* The lease whose rows were written last. */
 };
 
@@ -49,11 +59,12 @@ MUST_CHECK enum err own_leases_load(struct own_leases *all, struct mvcc *mvcc);
 /* Checks that the leases, their deadlines and the totals agree.  Returns ERR_CORRUPT if not. */
 MUST_CHECK enum err own_leases_verify(struct own_leases *all);
 
-/* Reads the lease `id`.  Returns ERR_NOT_FOUND if there is no such own lease. */
+/* Reads the single-key lease `id`.  Returns ERR_NOT_FOUND if it is not stored. */
 MUST_CHECK enum err own_leases_get(struct own_leases *all, uint64_t id, struct own_lease *out);
 /* Reads the lease with the smallest id above `id`.  Returns ERR_NOT_FOUND if there is none. */
 MUST_CHECK enum err own_leases_next(struct own_leases *all, uint64_t id, struct own_lease *out);
-/* Returns true if no lease is stored, not even one that has lost its key. */
+/* Returns true if no single-key lease is stored.  A lease whose key is gone counts as stored until
+ * it is removed. */
 bool own_leases_is_empty(const struct own_leases *all);
 /* Returns true if `id` is close to the id of the lease that was written last.  The rows of the two
  * leases then probably share LMDB pages, so the write buffer can expect the flush to rewrite fewer
@@ -64,11 +75,14 @@ uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_leas
 
 /* Creates a lease for a key that is being put.  No lease with this id may exist. */
 void own_leases_create(struct own_leases *all, uint64_t id, uint64_t ttl_ms, uint64_t now_ms);
-/* Removes a lease that is not on the stack of unused leases.  This cannot be rolled back. */
+/* Removes a lease that is still counted as in use (`totals.n_used`).  This cannot be rolled
+ * back. */
 void own_leases_remove(struct own_leases *all, const struct own_lease *lease);
-/* Records that one more lease is orphaned.  This cannot be rolled back. */
+/* Call after deleting an expired key whose lease stays on disk for now.  Such a lease is an
+ * *orphan*.  Moves one lease from the count `totals.n_used` to `totals.n_orphaned`.  This cannot be
+ * rolled back. */
 void own_leases_count_orphan(struct own_leases *all);
-/* Removes an orphaned lease. */
+/* Removes a lease that an expired key has left behind, and decrements `totals.n_orphaned`. */
 void own_leases_remove_orphan(struct own_leases *all, const struct own_lease *lease);
 /* Makes `lease` expire `ttl_ms` after `start_ms`.  This cannot be rolled back. */
 void own_leases_restart(struct own_leases *all, const struct own_lease *lease, uint64_t ttl_ms,
@@ -87,13 +101,14 @@ MUST_CHECK enum err own_leases_remove_unused(struct own_leases *all, uint32_t ma
 /* Stores in `ids` up to `max` leases after `cursor` whose deadline on disk is at or before
  * `now_ms`, earliest first.  Sets *n to their number, and advances `cursor`.
  *
- * The caller must check each lease before it expires the key.  The lease may have no key any more
- * (it is unused or orphaned).  Or own_leases_restart_all may have extended the lease, which does
- * not update the deadline on disk. */
+ * The caller must check two things before it deletes the key of a listed lease:
+ *   - The key may already be gone, or have another lease.
+ *   - The lease may have time left, because own_leases_restart_all extends leases without
+ *     updating their deadlines on disk. */
 MUST_CHECK enum err own_leases_list_due(struct own_leases *all, uint64_t now_ms,
                                         struct due_cursor *cursor, uint64_t *ids, uint32_t max,
                                         uint32_t *n, uint64_t *work);
-/* Raises `all->earliest_ms` to the first stored deadline. */
+/* Sets `all->earliest_ms` to the earliest deadline on disk. */
 MUST_CHECK enum err own_leases_find_earliest(struct own_leases *all, uint64_t *work);
 
 #endif

@@ -57,8 +57,8 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (!change_row_decode(walk->key, walk->row, &row))
             return ERR_CORRUPT;
         /* A change's `offset` is the total size of all earlier changes, so an unexpected offset
-         * means that a change is missing.  Up to the revision `mvcc->horizon`, compaction may have
-         * deleted it.  After that revision, a missing change means that the store is damaged. */
+         * reveals a gap in the history.  Compaction leaves gaps only up to the revision
+         * `mvcc->horizon`.  A later gap means that the store is damaged. */
         if (revision > mvcc->horizon && row.offset != next_offset)
             return ERR_CORRUPT;
         next_offset = row.offset + change_row_weight(&row);
@@ -74,15 +74,15 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         if (row.at.revision != revision)
             examined = 0;
         revision = row.at.revision;
-        /* This loop checks the time budget only between revisions.  Within a revision, it stops
-         * only when `examined` reaches its limit.  Matching a complex pattern can be slow even for
-         * small keys, so add the steps of the match to `examined`, as if each were a byte. */
-        uint64_t steps = 0;
+        uint64_t match_steps = 0;
         bool is_wanted = kv_range_contains(query->lower, query->upper, row.key) &&
-                         (pattern == NULL || pattern_matches(pattern, row.key, &steps));
-        examined += change_row_weight(&row) + steps;
+                         (pattern == NULL || pattern_matches(pattern, row.key, &match_steps));
+        examined += change_row_weight(&row);
+        /* A complex pattern can be slow even on small keys.  So each step of the match counts as
+         * one byte toward `query->revision_bytes_max`, the only limit within a revision. */
+        examined += match_steps;
         mvcc_spend(mvcc, work,
-                   WORK_CHANGE + walk->row.size / WORK_READ_BYTES + steps / WORK_MATCH_STEPS);
+                   WORK_CHANGE + walk->row.size / WORK_READ_BYTES + match_steps / WORK_MATCH_STEPS);
         if (is_wanted)
             err = add_change(mvcc, query, &row, out, &examined, work);
         if (err == OK)

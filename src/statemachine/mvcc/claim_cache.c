@@ -1,12 +1,11 @@
-/* claim_cache.c - lets a pop skip the jobs of a queue that workers have already taken (claimed).
+/* claim_cache.c - speeds up the search for the first free job in a job queue.
  *
- * For each queue, the cache keeps a sorted array of *blocks*, each of which covers a range of jobs.
- * A block is *known* if all its jobs are claimed.  It becomes *stale* when one of its jobs or
- * claims is created or deleted.  claim_cache.h has an example.
+ * A job is a key.  A worker takes a job with KV_POP, which marks the job as *claimed* by creating a
+ * second key, the *claim*.  Each KV_POP must get past all claimed jobs to find a free one.
  *
- * A scan finds a block only by reaching one of its jobs.  A known block always has a job, so the
- * scan never misses one.  Hence all blocks that lie between two known blocks are stale.  The scan
- * examines their jobs one by one, and replaces them by known blocks. */
+ * So the cache remembers key ranges in which all jobs are claimed, and KV_POP jumps over them.
+ * Creating or deleting a job or a claim makes the job's range *stale*.  The next KV_POP examines
+ * the jobs of a stale range one by one.  claim_cache.h has an example. */
 #include "claim_cache.h"
 
 #include <holdfast/blob.h>
@@ -15,45 +14,47 @@
 #include <string.h>
 
 enum {
-    BLOCK_JOBS_MAX = 16,
-    /* The most memory that the cache may use for one job queue.  With keys of 40 bytes, that is
-     * enough to remember 100,000 claimed jobs.  If a queue needs more, the cache forgets the
-     * queue's claimed jobs, so taking a job from that queue has to check the jobs one by one
-     * again. */
+    RANGE_JOBS_MAX = 16,
+    /* The most memory that the cache may use for one job queue.  It is enough for about 100,000
+     * jobs with keys of 40 bytes. */
     QUEUE_BYTES_MAX = 512 * 1024,
 };
 
-struct block {
-    /* A block stands for the queue's jobs in one key range: after the previous block's `last`, up
-     * to and including this key.  This key is only a bound, and need not exist in the store. */
+/* A range of keys in a job queue, in which workers have claimed every job.  A queue has a sorted
+ * array of such ranges, and each range begins where the previous one ends. */
+struct job_range {
+    /* The inclusive upper bound of the range. */
     struct blob *last;
-    uint32_t jobs; /* The number of jobs in the block, or 0 if the block is stale. */
-    /* The cost of examining those jobs one by one.  A pop that skips the block still counts this
-     * cost toward its transaction's read limit. */
-    uint64_t counted;
+    /* The number of jobs in the range.  0 marks the range as stale: a job or a claim in it has been
+     * created or deleted since the range was cached. */
+    uint32_t jobs;
+    /* The cost of reading these jobs without the cache.  A transaction fails if it reads too much,
+     * and must fail on all nodes or on none.  So this cost counts even if the cache lets a node
+     * skip the jobs. */
+    uint64_t read_cost;
 };
 
 struct cached_queue {
-    struct blob *prefix, *to;
-    struct block *blocks;
+    struct blob *job_prefix, *claim_prefix;
+    struct job_range *ranges;
     size_t n, capacity;
-    size_t bytes; /* The memory that the `n` blocks use, with their keys. */
+    size_t bytes; /* The memory that the `n` ranges use, with their keys. */
 };
 
-/* ---- the blocks of one queue */
+/* ---- the ranges of one queue */
 
-static size_t block_bytes(const struct block *block)
+static size_t range_bytes(const struct job_range *range)
 {
-    return sizeof *block + sizeof *block->last + block->last->size;
+    return sizeof *range + sizeof *range->last + range->last->size;
 }
 
-/* Returns the index of the block that covers `job`, or queue->n if the job is after all blocks. */
-static size_t find_block(const struct cached_queue *queue, struct slice job)
+/* Returns the index of the range that covers `job`, or queue->n if the job is after all ranges. */
+static size_t find_range(const struct cached_queue *queue, struct slice job)
 {
     size_t low = 0, high = queue->n;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (slice_compare(blob_slice(queue->blocks[middle].last), job) < 0)
+        if (slice_compare(blob_slice(queue->ranges[middle].last), job) < 0)
             low = middle + 1;
         else
             high = middle;
@@ -61,39 +62,39 @@ static size_t find_block(const struct cached_queue *queue, struct slice job)
     return low;
 }
 
-/* Removes the blocks from the index `first` up to, but not including, `end`.  A block records only
- * the last key of its range, so the following block's range grows to include the removed ranges. */
-static void remove_blocks(struct cached_queue *queue, size_t first, size_t end)
+/* Removes the key ranges at the indexes [first, end).  The range that follows them then extends
+ * down over their keys, because a range stores only its upper bound. */
+static void remove_ranges(struct cached_queue *queue, size_t first, size_t end)
 {
     if (first == end)
         return;
     for (size_t i = first; i < end; i++) {
-        queue->bytes -= block_bytes(&queue->blocks[i]);
-        blob_unref(queue->blocks[i].last);
+        queue->bytes -= range_bytes(&queue->ranges[i]);
+        blob_unref(queue->ranges[i].last);
     }
-    memmove(&queue->blocks[first], &queue->blocks[end], (queue->n - end) * sizeof *queue->blocks);
+    memmove(&queue->ranges[first], &queue->ranges[end], (queue->n - end) * sizeof *queue->ranges);
     queue->n -= end - first;
 }
 
-static void insert_block(struct cached_queue *queue, size_t at, struct block block)
+static void insert_range(struct cached_queue *queue, size_t at, struct job_range range)
 {
     if (queue->n == queue->capacity) {
         queue->capacity = queue->capacity > 0 ? 2 * queue->capacity : 4;
-        queue->blocks = memory_grow(queue->blocks, queue->capacity, sizeof block);
+        queue->ranges = memory_grow(queue->ranges, queue->capacity, sizeof range);
     }
-    memmove(&queue->blocks[at + 1], &queue->blocks[at], (queue->n - at) * sizeof block);
-    queue->blocks[at] = block;
+    memmove(&queue->ranges[at + 1], &queue->ranges[at], (queue->n - at) * sizeof range);
+    queue->ranges[at] = range;
     queue->n++;
-    queue->bytes += block_bytes(&block);
+    queue->bytes += range_bytes(&range);
 }
 
 static void make_stale(struct cached_queue *queue, struct slice job)
 {
-    if (!slice_has_prefix(job, blob_slice(queue->prefix)))
+    if (!slice_has_prefix(job, blob_slice(queue->job_prefix)))
         return;
-    size_t at = find_block(queue, job);
+    size_t at = find_range(queue, job);
     if (at < queue->n)
-        queue->blocks[at].jobs = 0;
+        queue->ranges[at].jobs = 0;
 }
 
 /* ---- the list of queues */
@@ -109,19 +110,19 @@ static void move_to_front(struct claim_cache *cache, uint32_t at)
 static void drop_last_queue(struct claim_cache *cache)
 {
     struct cached_queue *queue = cache->queues[--cache->n];
-    remove_blocks(queue, 0, queue->n);
-    blob_unref(queue->prefix);
-    blob_unref(queue->to);
-    free(queue->blocks);
+    remove_ranges(queue, 0, queue->n);
+    blob_unref(queue->job_prefix);
+    blob_unref(queue->claim_prefix);
+    free(queue->ranges);
     free(queue);
 }
 
-static struct cached_queue *add_queue(struct claim_cache *cache, struct slice prefix,
-                                      struct slice to)
+static struct cached_queue *add_queue(struct claim_cache *cache, struct slice job_prefix,
+                                      struct slice claim_prefix)
 {
     struct cached_queue *queue = memory_new(sizeof *queue);
-    queue->prefix = blob_copy(prefix);
-    queue->to = blob_copy(to);
+    queue->job_prefix = blob_copy(job_prefix);
+    queue->claim_prefix = blob_copy(claim_prefix);
     if (cache->n == CLAIM_CACHE_QUEUES_MAX)
         drop_last_queue(cache);
     cache->queues[cache->n++] = queue;
@@ -133,9 +134,9 @@ void claim_cache_invalidate(struct claim_cache *cache, struct slice key)
 {
     for (uint32_t i = 0; i < cache->n; i++) {
         struct cached_queue *queue = cache->queues[i];
-        size_t skip = queue->to->size;
+        size_t skip = queue->claim_prefix->size;
         make_stale(queue, key);
-        if (slice_has_prefix(key, blob_slice(queue->to)))
+        if (slice_has_prefix(key, blob_slice(queue->claim_prefix)))
             make_stale(queue, slice_of((const char *)key.data + skip, key.size - skip));
     }
 }
@@ -148,12 +149,13 @@ void claim_cache_clear(struct claim_cache *cache)
 
 /* ---- scans */
 
-struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice prefix, struct slice to)
+struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice job_prefix,
+                                   struct slice claim_prefix)
 {
     for (uint32_t i = 0; i < cache->n; i++) {
         struct cached_queue *queue = cache->queues[i];
-        if (slice_equal(blob_slice(queue->prefix), prefix) &&
-            slice_equal(blob_slice(queue->to), to)) {
+        if (slice_equal(blob_slice(queue->job_prefix), job_prefix) &&
+            slice_equal(blob_slice(queue->claim_prefix), claim_prefix)) {
             move_to_front(cache, i);
             return (struct claim_scan){ .queue = queue };
         }
@@ -161,61 +163,66 @@ struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice prefi
     return (struct claim_scan){ 0 };
 }
 
-/* The scan has just recounted the jobs in some outdated (stale) blocks, from `scan->next_block` on,
- * and has now reached the up-to-date block at the index `known`.  Replaces the stale blocks.
- *
- * For example, with 3 recounted jobs and 10 jobs in `known`, all are merged into one block of 13.
- * Without merging, nearly empty blocks would pile up as jobs are deleted.  If the sum exceeds
- * BLOCK_JOBS_MAX, the 3 jobs get a separate block. */
-static void replace_stale_blocks(struct claim_scan *scan, size_t known)
+/* Updates the cache when `scan` has crossed some outdated key ranges, and has reached the
+ * up-to-date range at `valid_index`.  The outdated ranges are at the indexes [scan->next_range,
+ * valid_index).  The scan has counted their jobs afresh (`scan->jobs`), and found them all taken by
+ * workers. */
+static void replace_stale_ranges(struct claim_scan *scan, size_t valid_index)
 {
-    struct block *block = &scan->queue->blocks[known];
-    if (block->jobs + scan->jobs <= BLOCK_JOBS_MAX) {
-        block->jobs += scan->jobs;
-        block->counted += scan->counted;
-        remove_blocks(scan->queue, scan->next_block, known);
+    struct job_range *range = &scan->queue->ranges[valid_index];
+    bool can_merge = range->jobs + scan->jobs <= RANGE_JOBS_MAX;
+    /* Merge the stale ranges into the valid one if their jobs fit.  This keeps nearly empty ranges
+     * from piling up as jobs are deleted. */
+    if (can_merge) {
+        range->jobs += scan->jobs;
+        range->read_cost += scan->read_cost;
+        remove_ranges(scan->queue, scan->next_range, valid_index);
     } else {
-        struct block *last_stale = block - 1;
+        struct job_range *last_stale = range - 1;
         last_stale->jobs = scan->jobs;
-        last_stale->counted = scan->counted;
-        remove_blocks(scan->queue, scan->next_block, known - 1);
+        last_stale->read_cost = scan->read_cost;
+        remove_ranges(scan->queue, scan->next_range, valid_index - 1);
     }
 }
 
-struct slice claim_scan_jump(struct claim_scan *scan, struct slice job, uint64_t *counted)
+struct slice claim_scan_jump(struct claim_scan *scan, struct slice job, uint64_t *read_cost)
 {
     struct cached_queue *queue = scan->queue;
-    size_t first = queue != NULL ? find_block(queue, job) : 0;
-    if (queue == NULL || first == queue->n || queue->blocks[first].jobs == 0)
+    size_t first = queue != NULL ? find_range(queue, job) : 0;
+    if (queue == NULL || first == queue->n || queue->ranges[first].jobs == 0)
         return slice_of(NULL, 0);
     size_t end = first;
-    for (*counted = 0; end < queue->n && queue->blocks[end].jobs > 0; end++)
-        *counted += queue->blocks[end].counted;
-    size_t blocks_after = queue->n - end;
-    replace_stale_blocks(scan, first);
-    *scan = (struct claim_scan){ .queue = queue, .next_block = queue->n - blocks_after };
-    return blob_slice(queue->blocks[scan->next_block - 1].last);
+    for (*read_cost = 0; end < queue->n && queue->ranges[end].jobs > 0; end++)
+        *read_cost += queue->ranges[end].read_cost;
+    size_t ranges_after = queue->n - end;
+    replace_stale_ranges(scan, first);
+    *scan = (struct claim_scan){ .queue = queue, .next_range = queue->n - ranges_after };
+    return blob_slice(queue->ranges[scan->next_range - 1].last);
 }
 
-void claim_scan_record(struct claim_cache *cache, struct claim_scan *scan, struct slice prefix,
-                       struct slice to, struct slice job, uint64_t counted)
+void claim_scan_record(struct claim_cache *cache, struct claim_scan *scan, struct slice job_prefix,
+                       struct slice claim_prefix, struct slice job, uint64_t read_cost)
 {
-    scan->counted += counted;
-    /* Add a block to the cache after every BLOCK_JOBS_MAX jobs.  If the cache overflows below,
-     * `scan->jobs` is not reset, and grows beyond BLOCK_JOBS_MAX.  Testing with != instead of <
-     * then keeps the rest of this scan from adding blocks. */
-    if (++scan->jobs != BLOCK_JOBS_MAX)
+    if (scan->has_overflowed)
         return;
-    struct cached_queue *queue = scan->queue != NULL ? scan->queue : add_queue(cache, prefix, to);
+    scan->read_cost += read_cost;
+    if (++scan->jobs < RANGE_JOBS_MAX)
+        return;
+    struct cached_queue *queue =
+        scan->queue != NULL ? scan->queue : add_queue(cache, job_prefix, claim_prefix);
     if (queue->bytes > QUEUE_BYTES_MAX) {
-        remove_blocks(queue, 0, queue->n);
+        remove_ranges(queue, 0, queue->n);
+        /* The ranges took too much memory, and are gone.  Stop caching for the rest of this scan.
+         * A range stores only its upper bound, so a new first range would wrongly cover all earlier
+         * keys too. */
+        scan->has_overflowed = true;
         return;
     }
-    /* Record the jobs just passed as a new block that ends at `job`.  The new block replaces the
-     * outdated (stale) blocks that end before `job`.  A stale block that reaches `job` or beyond is
-     * kept, because the scan has not yet examined its keys after `job`. */
-    remove_blocks(queue, scan->next_block, find_block(queue, job));
-    insert_block(queue, scan->next_block,
-                 (struct block){ blob_copy(job), scan->jobs, scan->counted });
-    *scan = (struct claim_scan){ .queue = queue, .next_block = scan->next_block + 1 };
+    /* Cache the RANGE_JOBS_MAX jobs that the scan has just examined as one range, which ends at
+     * `job`.  It replaces any stale ranges that the scan has crossed on the way. */
+    size_t first_kept = find_range(queue, job);
+    remove_ranges(queue, scan->next_range, first_kept);
+    insert_range(queue, scan->next_range,
+                 (struct job_range){ blob_copy(job), scan->jobs, scan->read_cost });
+    *scan = (struct claim_scan){ .queue = queue, .next_range = scan->next_range + 1 };
 }

@@ -1,21 +1,20 @@
 /* claim_cache.h - remembers which jobs of a queue are claimed, so that a pop can jump over them.
  *
  * A job is a key in the queue.  A pop can claim a job by creating a second key, the *claim*, whose
- * name is the prefix `to` followed by the job's name.  The pop takes the first job that has no
- * claim.  With 5,000 claimed jobs, every pop would look up 5,000 claims first.
+ * name is a prefix followed by the job's key.  The pop takes the first job that has no claim.  With
+ * 5,000 claimed jobs, every pop would look up 5,000 claims first.
  *
- * So a pop records the claimed jobs that it passes, in *blocks* of up to 16 jobs.  Each block
- * covers the keys after the previous block, up to its own last key.  When a job or a claim is
- * created or deleted, the block that covers the job becomes *stale*, and the next pop examines only
- * that block's jobs again:
+ * So a pop records the claimed jobs that it passes, as key ranges of up to 16 jobs.  When a job or
+ * a claim is created or deleted, the range that covers the job becomes *stale*, and the next pop
+ * examines only that range's jobs again:
  *
  *     jobs                    1 ... 16    17 ... 32    33 ... 48    49
- *     blocks                  known       known        known              a pop jumps to job 49
- *     the claim on 20 ends    known       stale        known              a pop jumps to job 17
+ *     ranges                  claimed     claimed      claimed            a pop jumps to job 49
+ *     the claim on 20 ends    claimed     stale        claimed            a pop jumps to job 17
  *
  * A transaction fails if it reads too much, and each node has its own cache.  If jumps were free,
  * the same pop could succeed on one node and fail on another.  So a jump counts toward the read
- * limit exactly as if the pop had examined the block's jobs. */
+ * limit exactly as if the pop had examined the range's jobs. */
 #ifndef STATEMACHINE_MVCC_CLAIM_CACHE_H
 #define STATEMACHINE_MVCC_CLAIM_CACHE_H
 
@@ -36,35 +35,42 @@ struct claim_cache {
  * The caller must not create or delete keys during the scan.  A cache supports only one scan at a
  * time. */
 struct claim_scan {
-    struct cached_queue *queue; /* NULL if the cache has no blocks for the queue. */
-    size_t next_block;          /* The index of the first block that the scan has not passed. */
-    /* These two fields describe the next block that the scan will record in the cache.  `jobs` is
-     * the number of claimed jobs that the scan has examined since the previous block.  `counted` is
-     * how much of the transaction's read limit those jobs have used up. */
+    /* The cached key ranges of this queue's claimed jobs, or NULL if the queue is not cached. */
+    struct cached_queue *queue;
+    /* The index of the first cached range that the scan has not passed yet. */
+    size_t next_range;
+    /* The number of claimed jobs that the scan has examined but not yet added to the cache. */
     uint32_t jobs;
-    uint64_t counted;
+    uint64_t read_cost; /* How much of the transaction's read limit those jobs have used up. */
+    /* True if this scan has discarded the cached ranges, because they took too much memory. */
+    bool has_overflowed;
 };
 
-/* Begins a pop's search for the first unclaimed job.  The queue's jobs are the keys under `prefix`,
- * and a job is claimed if the key `to` + job exists.
+/* Begins a search of a job queue for the first job that no worker has claimed.  The jobs are the
+ * keys under `job_prefix`.  With a `claim_prefix` of "taken/", the job "jobs/7" is claimed if the
+ * key "taken/jobs/7" exists.
  *
- * The caller goes through the jobs in key order, starting with the first.  For each job, it calls
- * claim_scan_jump.  If that returns no key to jump to, the caller examines the job itself.  It must
- * then either call claim_scan_record and continue, or stop using the scan. */
-struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice prefix, struct slice to);
-/* Lets the scan skip a series of jobs that begins at `job`, if the cache knows that they are all
- * claimed.  Returns the key after which the scan continues, which is valid until the cache changes.
- * The skipped jobs still count toward the transaction's read limit, and *counted is set to that
- * amount.
+ * The caller then goes through the jobs in key order, starting with the first:
+ *   1. Call claim_scan_jump.  If it returns a key, continue after that key.
+ *   2. Otherwise check whether the job is claimed.
+ *   3. If it is, call claim_scan_record and continue.  If not, stop using the scan. */
+struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice job_prefix,
+                                   struct slice claim_prefix);
+/* Skips a run of claimed jobs that starts at `job`.  Returns the key after which the caller
+ * continues.  That key is valid until the cache changes.  Sets *read_cost to the recorded cost of
+ * examining the skipped jobs, which the caller must charge to its transaction.
  *
- * Returns an empty slice if nothing can be skipped.  The caller must then examine `job`. */
-struct slice claim_scan_jump(struct claim_scan *scan, struct slice job, uint64_t *counted);
-/* Records that the caller has examined `job` and cannot claim it.  `counted` is how much of the
- * transaction's read limit the examination has used up. */
-void claim_scan_record(struct claim_cache *cache, struct claim_scan *scan, struct slice prefix,
-                       struct slice to, struct slice job, uint64_t counted);
+ * Returns an empty slice if the cache does not know `job` to be claimed.  The caller must then
+ * examine `job` itself. */
+struct slice claim_scan_jump(struct claim_scan *scan, struct slice job, uint64_t *read_cost);
+/* Records that a worker has already claimed `job`.  `read_cost` is how much of the transaction's
+ * read limit the caller used up to find that out.  Pass the same prefixes as to
+ * claim_scan_begin. */
+void claim_scan_record(struct claim_cache *cache, struct claim_scan *scan, struct slice job_prefix,
+                       struct slice claim_prefix, struct slice job, uint64_t read_cost);
 
-/* Must be called whenever any key is created or deleted, also by a rollback. */
+/* Must be called whenever any key is created or deleted, even by a rollback.  If `key` is a job in
+ * a queue, or the key that marks a job as taken, the cache forgets what it knew about that job. */
 void claim_cache_invalidate(struct claim_cache *cache, struct slice key);
 void claim_cache_clear(struct claim_cache *cache);
 

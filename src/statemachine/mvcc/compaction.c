@@ -43,12 +43,11 @@ enum {
     /* The estimated processor time, in the units of work.h, for deleting one obsolete row of the
      * history, or for adding the row to the queue of rows to delete. */
     WORK_SWEEP = WORK_ROW_MIN,
-    /* The maximum number of obsolete changes that are queued for deletion (4 MiB of memory).  When
-     * the queue is full, the oldest changes are deleted before the scan of the history
-     * continues. */
+    /* The maximum number of obsolete rows that are queued for deletion (4 MiB of memory).  A full
+     * queue makes room by deleting its oldest rows from the store. */
     SWEEP_QUEUE_MAX = 256 * 1024,
-    /* Compacting a delete makes two rows obsolete: the row of the deleted version, and the row of
-     * the delete itself. */
+    /* One change adds at most this many rows to that queue: the previous version of its key and, if
+     * the change deletes the key, its own row. */
     QUEUED_PER_CHANGE_MAX = 2,
 };
 
@@ -245,15 +244,18 @@ void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision)
     mvcc->unswept_bytes = 0;
 }
 
+static bool is_sweep_running(const struct mvcc *mvcc)
+{
+    return mvcc->swept < mvcc->horizon;
+}
+
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added)
 {
     ASSERT(added.revision == mvcc->horizon && mvcc->horizon > 0);
-    /* `added` is a new change at the very end of the range that the sweep (the deletion of
-     * compacted versions) covers.  A sweep that is still running will reach it anyway.  A finished
-     * sweep must resume at `added`.  Setting `swept` below `horizon` marks it as running again. */
-    if (mvcc->swept < mvcc->horizon)
+    /* A sweep that is still running will reach `added` anyway. */
+    if (is_sweep_running(mvcc))
         return;
-    mvcc->swept--;
+    mvcc->swept--; /* Makes is_sweep_running true again. */
     mvcc->sweep_at = added;
 }
 
@@ -270,11 +272,10 @@ static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_
     work_spend(work, WORK_LOOKUP + key_extra_work(tombstone.key) +
                          tombstone.key.size / WORK_BUFFER_BYTES);
     err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
-    /* Set a hint for the write buffer's estimate of how many LMDB pages the next flush will
-     * rewrite.  If this delete was not the first change of its revision (`sub` > 0), it was
-     * probably part of a range delete.  The adjacent keys, which share its page, are then removed
-     * from TABLE_DELETED too. */
-    mvcc->tables.open.writes_adjacent_keys = tombstone.at.sub > 0;
+    bool is_probably_range_delete = tombstone.at.sub > 0;
+    /* The flag only lowers the write buffer's estimate of how many LMDB pages the flush will
+     * rewrite.  The keys of a range delete are adjacent, so their rows share pages. */
+    mvcc->tables.open.writes_adjacent_keys = is_probably_range_delete;
     if (err == OK && slice_equal(row, position))
         buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
     mvcc->tables.open.writes_adjacent_keys = false;
@@ -287,9 +288,8 @@ static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
     struct obsolete_change change = sweep_queue_pop(&mvcc->obsolete);
     struct slice position =
         position_encode((struct kv_position){ change.revision, change.sub }, buf);
-    /* Deleting a row frees its pages, and the next flush has to read each freed page.  Those reads
-     * are slow only if the state does not fit into memory, so only then does each page count
-     * against the time budget `work`. */
+    /* A large row is stored in many parts, and deleting it makes LMDB read the page of each part.
+     * Those reads take noticeable time only if the state does not fit into memory. */
     uint64_t pages = mvcc->tables.store->exceeds_memory ? (uint64_t)change.size / PAGE_BYTES : 0;
     mvcc_spend(mvcc, work, WORK_SWEEP * (1 + pages));
     enum err err = change.is_tombstone ? forget_deleted(mvcc, position, work) : OK;
@@ -308,12 +308,7 @@ static void queue(struct mvcc *mvcc, struct kv_position at, size_t size, bool is
                                                                 size & INT32_MAX, is_tombstone });
 }
 
-/* Queues for deletion the rows that are made obsolete by the change at `walk`: the key's previous
- * version and, if the change is a delete, the change itself.  A watch may still start at the
- * compaction revision, `mvcc->horizon`, and needs the rows of that revision.  So only older rows
- * are queued.
- *
- * The change's row in TABLE_VERSIONS is not queued, but deleted at once. */
+/* Queues for deletion the rows of TABLE_REVISIONS that the change at `walk` makes obsolete. */
 static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_t *work)
 {
     unsigned char buf[VERSION_KEY_MAX];
@@ -326,9 +321,13 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
      * an estimate. */
     if (change.replaces && change.previous.revision < mvcc->horizon)
         queue(mvcc, change.previous, walk->row.size, false);
+    /* A change that deletes a key is obsolete itself, unless it was made in the revision `horizon`.
+     * A watch may still start at that revision, and must report the change. */
     bool is_obsolete_tombstone = change.version == 0 && change.at.revision < mvcc->horizon;
     if (is_obsolete_tombstone)
         queue(mvcc, change.at, walk->row.size, true);
+    /* A row in TABLE_VERSIONS is a shortcut to this change, for reads of the key at earlier
+     * revisions.  Compaction has ruled out such reads, so delete the row at once. */
     if (change_row_is_indexed(&change)) {
         work_spend(work, WORK_SWEEP + change.key.size / WORK_BUFFER_BYTES);
         buffer_delete(&mvcc->tables.open, TABLE_VERSIONS, version_key(change.key, change.at, buf));

@@ -16,9 +16,9 @@
  * Returns ERR_COMPACTED if `revision` is not above that of the previous compaction, and
  * ERR_OUT_OF_RANGE if `revision` is in the future.  Any other error is a failure of the store. */
 MUST_CHECK enum err mvcc_compact(struct mvcc *mvcc, uint64_t revision);
-/* Sets *revision to the latest revision up to which the history may be compacted.  The newest
- * `bytes` of changes must be kept, but changes from before the time `time_ms` may be dropped in any
- * case.  See statemachine_find_compaction for details. */
+/* Sets *revision to the highest revision up to which the history may be compacted.  A revision
+ * qualifies if at least `bytes` of history follow it, or if it was made before the wall-clock time
+ * `time_ms`.  Pass 0 as `time_ms` to decide by size alone. */
 MUST_CHECK enum err mvcc_find_compaction(struct mvcc *mvcc, uint64_t bytes, uint64_t time_ms,
                                          uint64_t *revision);
 /* Raises the latest revision to `revision` without changing any key, and compacts all history
@@ -27,17 +27,12 @@ void mvcc_jump(struct mvcc *mvcc, uint64_t revision, uint64_t time_ms);
 /* Reads the last change of the latest revision.  Returns ERR_NOT_FOUND if that revision has
  * none. */
 MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out);
-/* Schedules a sweep, which deletes the key versions that are not needed to read `revision` or any
- * later revision.  `revision` is capped at the compaction revision.  The previous sweep must have
- * finished. */
+/* Schedules a sweep, which deletes the key versions that are needed only to read revisions below
+ * min(`revision`, `mvcc->compacted`).  The previous sweep must have finished. */
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
-/* Ensures that the sweep (the background deletion of compacted versions) visits a change that was
- * just inserted at `added`, even if the sweep had already finished.  `added` must be the last
- * change of revision `mvcc->horizon`, the last revision that the sweep covers.
- *
- * An import from etcd needs this.  It removes a key by inserting a delete into that revision, and
- * the key's old value is freed only when the sweep visits the delete.  Waiting for the next
- * compaction is no option, because a full store may never have one. */
+/* Makes mvcc_sweep also delete the key version that the change at `added` has replaced, even if the
+ * sweep has already finished.  Call this after adding a change to the revision that the sweep
+ * compacts up to, `mvcc->horizon`.  Only an import from etcd adds such changes. */
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
 /* Deletes the old key versions that a compaction has made unreadable.  Stops early if the time
  * budget `*work` runs out.  Once all those versions are deleted, sets `mvcc->swept` to the

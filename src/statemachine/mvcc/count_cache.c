@@ -1,8 +1,10 @@
-/* count_cache.c - remembers how many keys some large ranges had, and picks the entry from which a
- * new count is cheapest to derive.
+/* count_cache.c - caches the number of keys in recently counted ranges.
  *
- * The cache is a short array with a linear search.  Only counts of large ranges use the cache, and
- * the search costs little compared with such a count. */
+ * A cached count speeds up the counting of a similar range.  If [c, z) is known to have 9,000 keys,
+ * then counting [d, z) only needs to count the keys in [c, d) and subtract them.
+ *
+ * The cache is a short array.  Searching it linearly costs little compared with counting a large
+ * range. */
 #include "count_cache.h"
 
 #include <stdlib.h>
@@ -25,25 +27,32 @@ void count_progress_free(struct count_progress *progress)
 {
     if (progress == NULL)
         return;
-    known_count_clear(&progress->source);
-    blob_unref(progress->last_key);
+    known_count_clear(&progress->cached);
+    blob_unref(progress->last_counted_key);
     free(progress);
 }
 
 /* ---- choosing an entry */
 
-/* How an entry relates to the wanted count.  The most useful relation comes first. */
+/* How a cached key range relates to the range whose keys are to be counted.  The most useful
+ * relation comes first. */
 enum relation {
-    ENCLOSES_AT_SAME_VIEW, /* Typically an earlier page of the same list. */
-    INSIDE_AT_SAME_VIEW,
-    SAME_RANGE_AT_OTHER_VIEW, /* Typically an earlier run of the same request. */
-    SAME_BOUND_AT_OTHER_VIEW,
+    /* Typical of a client that reads a range page by page: [c, z) is cached, and the next page asks
+     * for [d, z). */
+    ENCLOSES_AT_SAME_REVISION,
+    INSIDE_AT_SAME_REVISION,
+    /* Typical of a client that repeats a request after some writes. */
+    SAME_RANGE_AT_OTHER_REVISION,
+    SAME_BOUND_AT_OTHER_REVISION,
     UNRELATED,
 };
 
+/* How useful a cached count is as the starting point for counting the keys of another range. */
 struct rating {
     enum relation relation;
-    uint64_t distance; /* Of two entries with the same relation, the lower distance is better. */
+    /* Breaks ties between cached ranges with the same relation: the lowest distance wins.  It grows
+     * with the number of keys or revisions by which the cached and the requested range differ. */
+    uint64_t distance;
 };
 
 static struct rating rate(const struct known_count *entry, struct slice lower, struct slice upper,
@@ -59,16 +68,18 @@ static struct rating rate(const struct known_count *entry, struct slice lower, s
                                  ? entry->view.revision - view.revision
                                  : view.revision - entry->view.revision;
         bool is_same_range = has_same_lower && has_same_upper;
-        return (struct rating){ is_same_range ? SAME_RANGE_AT_OTHER_VIEW : SAME_BOUND_AT_OTHER_VIEW,
+        return (struct rating){ is_same_range ? SAME_RANGE_AT_OTHER_REVISION
+                                              : SAME_BOUND_AT_OTHER_REVISION,
                                 revisions };
     }
     bool encloses = has_same_upper ? slice_compare(entry_lower, lower) <= 0
                                    : upper.size > 0 && kv_range_contains(lower, entry_upper, upper);
-    /* Prefer the cached range that differs from the wanted range by the fewest keys.  Among ranges
-     * that enclose the wanted one, that is the smallest.  Among ranges inside it, that is the
-     * largest, so their `n` is inverted. */
-    return encloses ? (struct rating){ ENCLOSES_AT_SAME_VIEW, entry->n }
-                    : (struct rating){ INSIDE_AT_SAME_VIEW, UINT64_MAX - entry->n };
+    uint64_t cached_keys = entry->n;
+    /* Of the ranges that enclose the requested range, the smallest is the closest to it. */
+    if (encloses)
+        return (struct rating){ ENCLOSES_AT_SAME_REVISION, .distance = cached_keys };
+    /* Of the ranges inside the requested range, the largest is the closest to it. */
+    return (struct rating){ INSIDE_AT_SAME_REVISION, .distance = UINT64_MAX - cached_keys };
 }
 
 const struct known_count *count_cache_find(const struct count_cache *cache, struct slice lower,
@@ -110,7 +121,8 @@ void count_cache_add(struct count_cache *cache, struct known_count count)
 
 void count_cache_remove(struct count_cache *cache, const struct known_count *copy)
 {
-    /* No two entries share a blob, so the address of a bound identifies the entry. */
+    /* `copy` has the same `lower` pointer as the entry that it was copied from.  No other entry has
+     * that pointer. */
     for (unsigned i = 0; i < cache->n; i++) {
         if (cache->entries[i].lower == copy->lower) {
             remove_at(cache, i);
@@ -123,5 +135,5 @@ void count_cache_clear(struct count_cache *cache)
 {
     while (cache->n > 0)
         remove_at(cache, cache->n - 1);
-    cache->clears++;
+    cache->generation++;
 }

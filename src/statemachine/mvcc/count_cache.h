@@ -1,8 +1,8 @@
-/* count_cache.h - remembers how many keys some large ranges had at some points in the history.
+/* count_cache.h - caches the results of counting keys, such as "the range [c, z) had 9,000 keys at
+ * revision 70".  counts.c uses them to count similar ranges faster.
  *
- * The past never changes, so an entry stays true while keys are written, flushed and compacted.
- * counts.c derives new counts from the entries.  The cache is local to a node, and affects only the
- * speed of a count. */
+ * A cached count is for a fixed revision, so later writes do not invalidate it.  The cache is local
+ * to a node, and affects only speed. */
 #ifndef STATEMACHINE_MVCC_COUNT_CACHE_H
 #define STATEMACHINE_MVCC_COUNT_CACHE_H
 
@@ -10,15 +10,14 @@
 #include <holdfast/kv.h>
 #include <holdfast/slice.h>
 
-/* A client that lists a range page by page needs one entry, so this many can do so at once without
- * evicting each other's counts. */
+/* The capacity of the cache.  A client that reads a range page by page occupies one entry. */
 enum { COUNT_CACHE_ENTRIES = 64 };
 
-/* Says that `n` keys from `lower` up to, but not including, `upper` existed at the point `view` in
- * the history.  An empty bound means no bound.  Both bounds are NULL in an unused struct. */
+/* The result of counting the keys in a range. */
 struct known_count {
+    /* The range [lower, upper).  A blob of size 0 leaves that end of the range open. */
     struct blob *lower, *upper;
-    struct kv_position view;
+    struct kv_position view; /* The position in the history at which the keys were counted. */
     uint64_t n;
 };
 
@@ -26,39 +25,39 @@ struct known_count {
 struct count_cache {
     struct known_count entries[COUNT_CACHE_ENTRIES]; /* The newest entry comes first. */
     unsigned n;
-    uint64_t clears; /* How often count_cache_clear has been called. */
+    uint64_t generation; /* Incremented by count_cache_clear. */
 };
 
 /* Counting the keys of a range can take several calls of mvcc_count.  This struct keeps the
  * progress between the calls.
  *
- * Two methods run alternately until one has the result (counts.c).  The *scan* visits every key in
- * the range.  The *derivation* takes the cached count of a similar range, and adds or subtracts the
- * keys by which the two differ. */
+ * Two methods take turns until one has the result (counts.c).  One scans every key in the range.
+ * The other takes the cached count of a similar range, and corrects it for the keys by which the
+ * two ranges differ. */
 struct count_progress {
-    /* The cache's `clears` when the count began.  If that number has changed, an import has altered
-     * the past meanwhile, and the result must not be cached. */
-    uint64_t cache_clears;
+    /* The generation of the cache when counting began.  If the cache has been invalidated since,
+     * the result may be stale too, and must not be cached. */
+    uint64_t cache_generation;
     /* The units of work that each method has spent so far. */
-    uint64_t scan_work, derivation_work;
-    /* The cache entry from which the derivation starts.  It is unused if there is no derivation. */
-    struct known_count source;
-    /* The number of keys that the derivation has so far found to add to source.n. */
+    uint64_t scan_work, correction_work;
+    /* A copy of the cached count that is being corrected.  Zeroed if the cache had no usable
+     * count. */
+    struct known_count cached;
+    /* The correction so far, which may be negative.  The final result is cached.n + correction. */
     int64_t correction;
-    /* The derivation has yet to read the changes from `next_change` up to `changes_end`. */
+    /* The part of the history that remains to be read: [next_change, changes_end).  Each change
+     * there that creates or deletes a key in the cached range adjusts `correction` by one. */
     struct kv_position next_change, changes_end;
-    /* The range of `source` may differ from the range that is being counted.  The derivation then
-     * counts the keys that lie in only one of the two ranges, which may take several calls.  The
-     * next call continues after this key.  NULL at the start. */
-    struct blob *last_key;
+    /* The key after which the next call resumes counting the keys that lie in only one of the two
+     * ranges, the cached one and the requested one.  NULL until that counting has begun. */
+    struct blob *last_counted_key;
 };
 
-/* The caller wants to count the keys from `lower` to `upper` at `view`, a point in the history.
- * Returns the cached count that is probably the cheapest to correct into that count, or NULL if
- * none is usable.
+/* Returns the best cached count from which to derive the number of keys in [lower, upper) at the
+ * history position `view`.  Prefers a count at the same revision, and then the closest range.
  *
- * A usable cached count has the same `lower` or the same `upper`.  Its revision must also be above
- * `horizon`, the revision up to which the history may have been deleted. */
+ * A count is usable only if its range has the same `lower` or the same `upper`, and its revision is
+ * above `horizon`, where the retained history begins.  Returns NULL if none is usable. */
 const struct known_count *count_cache_find(const struct count_cache *cache, struct slice lower,
                                            struct slice upper, struct kv_position view,
                                            uint64_t horizon);
@@ -66,10 +65,10 @@ const struct known_count *count_cache_find(const struct count_cache *cache, stru
 void count_cache_add(struct count_cache *cache, struct known_count count);
 /* Removes the entry from which `copy` was made by known_count_copy, if the cache still has it. */
 void count_cache_remove(struct count_cache *cache, const struct known_count *copy);
-/* Removes all entries and frees their memory. */
 void count_cache_clear(struct count_cache *cache);
 
-/* Returns a copy with its own references to the bounds.  Release it with known_count_clear. */
+/* Returns a copy that holds its own references to the blobs `count->lower` and `count->upper`.
+ * Release the copy with known_count_clear. */
 struct known_count known_count_copy(const struct known_count *count);
 void known_count_clear(struct known_count *count);
 void count_progress_free(struct count_progress *progress); /* Does nothing for NULL. */

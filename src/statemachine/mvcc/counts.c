@@ -2,22 +2,19 @@
  *
  * etcd's API reports with each page of a list how many keys remain.  If each page counted those
  * keys one by one, a list would take quadratic time.  So the node caches its recent counts
- * (count_cache.h), and *derives* a new count from a cached one, the *source*, in two steps:
+ * (count_cache.h), and computes a new count by correcting a cached one, in two steps:
  *
- *     source   the range [c, z) had 9,000 keys at revision 70
- *     wanted   the range [d, z) at revision 72
+ *     cached      the range [c, z) had 9,000 keys at revision 70
+ *     requested   the range [d, z) at revision 72
  *
  *     1. Read the changes of revisions 71 and 72.  They create 3 keys in [c, z), and delete 1.
  *     2. Count the keys between the two bounds, [c, d), at revision 72.  There are 500.
  *
- *     result   9,000 + 3 - 1 - 500
+ *     result      9,000 + 3 - 1 - 500
  *
- * The pages of one list need only step 2.  A request that is repeated among writes needs only
- * step 1.
- *
- * A derivation can also take much longer than a plain *scan* of the wanted range, and the cost of
- * neither is known in advance.  So the scan and the derivation take turns, and the first to finish
- * gives the result.  A count therefore costs about twice as much as the cheaper method. */
+ * The correction can also take much longer than a plain scan of the requested range, and the cost
+ * of neither is known in advance.  So the two methods take turns, and the first to finish gives the
+ * result.  A count therefore costs about twice as much as the cheaper method. */
 #include "counts.h"
 
 #include "count_cache.h"
@@ -34,21 +31,17 @@
 #include <holdfast/state_store.h>
 
 enum {
-    /* Two methods of counting take turns: scanning the range, and deriving the count from a cached
-     * one.  Each method gets this many units of work in its first turn.  The scan goes first, so a
-     * small range is counted without using the cache. */
+    /* The time budget for the first turn of each counting method (see the top of this file), in
+     * units of about 50 ns.  It is enough to scan a small range in one turn. */
     FIRST_TURN_WORK = 256,
-    /* A turn gets FIRST_TURN_WORK, plus the method's work so far divided by this number.  The turns
-     * grow because each one must reopen its cursors, so many short turns would waste time. */
+    /* Each later turn is longer by the method's total time so far, divided by this number.  Longer
+     * turns waste less time on reopening cursors. */
     TURN_GROWTH_DIVISOR = 2,
-    /* A client that pages through a long list derives each page's count from the cached count of
-     * the previous page.  If all those counts stayed in the cache, they would evict the counts of
-     * other lists.  So if the derivation took at most this much work, the new count replaces the
-     * old one. */
-    CHEAP_DERIVATION_WORK = 8192,
+    /* If deriving a new count from a cached one takes at most this long (in units of about 50 ns),
+     * the new count replaces the old one in the cache. */
+    CHEAP_CORRECTION_WORK = 8192,
 };
 
-/* The arguments of one call of mvcc_count. */
 struct counting {
     struct mvcc *mvcc;
     struct kv_position view;
@@ -66,11 +59,13 @@ bool list_query_is_plain_count(const struct list_query *query)
 static struct list_query count_query(struct slice lower, struct slice upper)
 {
     struct list_query query = { .start = lower, .end = upper, .count_only = true };
-    /* `lower` may be longer than any key, but `start` must not be.  So cut the bound to
-     * KEY_SIZE_MAX bytes.  A key that equals the cut bound sorts before `lower`, so set `after` to
-     * exclude that key. */
-    if (lower.size > KEY_SIZE_MAX)
-        query.start = query.after = slice_of(lower.data, KEY_SIZE_MAX);
+    if (lower.size <= KEY_SIZE_MAX)
+        return query;
+    /* `lower` is too long for a query.  No key is that long either, so "key >= lower" selects the
+     * same keys as "key > truncated". */
+    struct slice truncated = slice_of(lower.data, KEY_SIZE_MAX);
+    query.start = truncated;
+    query.after = truncated;
     return query;
 }
 
@@ -82,50 +77,50 @@ static bool is_final(const struct mvcc *mvcc, struct kv_position view)
     return !kv_position_before(kv_view_at(mvcc->revision), view);
 }
 
-/* ---- the derivation */
+/* ---- correcting a cached count */
 
-static void begin_derivation(const struct counting *counting, struct count_progress *progress)
+static void begin_correction(const struct counting *counting, struct count_progress *progress)
 {
-    const struct known_count *source =
+    const struct known_count *cached =
         count_cache_find(&counting->mvcc->counts, counting->lower, counting->upper, counting->view,
                          counting->mvcc->horizon);
-    if (source == NULL)
+    if (cached == NULL)
         return;
-    bool is_source_older = kv_position_before(source->view, counting->view);
-    progress->source = known_count_copy(source);
-    progress->next_change = is_source_older ? source->view : counting->view;
-    progress->changes_end = is_source_older ? counting->view : source->view;
+    bool is_cached_older = kv_position_before(cached->view, counting->view);
+    progress->cached = known_count_copy(cached);
+    progress->next_change = is_cached_older ? cached->view : counting->view;
+    progress->changes_end = is_cached_older ? counting->view : cached->view;
 }
 
-/* Returns true if the wanted count can be derived from a cached count, `progress->source`.
- * Deriving reads the changes that were made between the revisions of the two counts.  So those
- * changes must be completely applied, and must still be stored.  The answer can change while the
- * count is paused, because compaction deletes old changes. */
-static bool can_derive(const struct mvcc *mvcc, const struct count_progress *progress)
+/* Returns true if the number of keys can be derived from a cached count.  That requires all changes
+ * between the cached and the requested revision: they must be fully applied, and not yet compacted.
+ * Call this before every turn, because a compaction can happen between turns. */
+static bool can_use_cached_count(const struct mvcc *mvcc, const struct count_progress *progress)
 {
-    return progress->source.lower != NULL && progress->source.view.revision > mvcc->horizon &&
-           is_final(mvcc, progress->changes_end);
+    bool has_cached_count = progress->cached.lower != NULL;
+    bool are_changes_compacted = progress->cached.view.revision <= mvcc->horizon;
+    return has_cached_count && !are_changes_compacted && is_final(mvcc, progress->changes_end);
 }
 
-static int keys_added_by(const struct change_row *change, const struct known_count *source)
+static int keys_added_by(const struct change_row *change, const struct known_count *cached)
 {
     int exists_afterwards = change->version != 0, existed_before = change->replaces;
     if (exists_afterwards == existed_before ||
-        !kv_range_contains(blob_slice(source->lower), blob_slice(source->upper), change->key))
+        !kv_range_contains(blob_slice(cached->lower), blob_slice(cached->upper), change->key))
         return 0;
     return exists_afterwards - existed_before;
 }
 
-/* Step 1 of deriving a count from a cached one, `progress->source`.  The cached count was taken at
- * another point in the history than the wanted one, `counting->view`.  This step corrects the count
- * for the keys that were created or deleted between those two points. */
+/* Corrects a cached count of keys (`progress->cached`) that was taken at another revision than the
+ * requested one (`counting->view`).  Accounts for the keys that were created or deleted between
+ * those two revisions. */
 static enum err correct_for_changes(const struct counting *counting,
                                     struct count_progress *progress, uint64_t *work)
 {
     unsigned char lower[POSITION_SIZE], upper[POSITION_SIZE];
     const struct walk_range range = { .lower = position_encode(progress->next_change, lower),
                                       .upper = position_encode(progress->changes_end, upper) };
-    int direction = kv_position_before(progress->source.view, counting->view) ? 1 : -1;
+    int direction = kv_position_before(progress->cached.view, counting->view) ? 1 : -1;
     struct walk walk;
     enum err err = walk_open(&walk, &counting->mvcc->tables, TABLE_REVISIONS, &range);
     mvcc_spend(counting->mvcc, work, WORK_LOOKUP);
@@ -137,7 +132,7 @@ static enum err correct_for_changes(const struct counting *counting,
             err = ERR_CORRUPT;
             break;
         }
-        progress->correction += direction * keys_added_by(&change, &progress->source);
+        progress->correction += direction * keys_added_by(&change, &progress->cached);
         progress->next_change = (struct kv_position){ change.at.revision, change.at.sub + 1 };
         mvcc_spend(counting->mvcc, work, WORK_CHANGE + walk.row.size / WORK_READ_BYTES);
         if (*work == 0)
@@ -150,51 +145,50 @@ static enum err correct_for_changes(const struct counting *counting,
     return err;
 }
 
-/* `source` is an earlier count of a range that shares one bound with the range in `counting`.  Sets
+/* `cached` is an earlier count of a range that shares one bound with the range in `counting`.  Sets
  * *query to count the keys that lie in only one of the two ranges.  For [a,m) and [a,p), those are
- * the keys in [m,p).  Returns 1 if that count must be added to `source->n`, -1 if it must be
+ * the keys in [m,p).  Returns 1 if that count must be added to `cached->n`, -1 if it must be
  * subtracted, and 0 if the ranges are equal. */
-static int find_difference(const struct counting *counting, const struct known_count *source,
+static int find_difference(const struct counting *counting, const struct known_count *cached,
                            struct list_query *query)
 {
-    struct slice lower = counting->lower, source_lower = blob_slice(source->lower);
-    struct slice upper = counting->upper, source_upper = blob_slice(source->upper);
+    struct slice lower = counting->lower, cached_lower = blob_slice(cached->lower);
+    struct slice upper = counting->upper, cached_upper = blob_slice(cached->upper);
     bool is_wider;
-    if (!slice_equal(lower, source_lower)) {
-        is_wider = slice_compare(lower, source_lower) < 0;
-        *query = is_wider ? count_query(lower, source_lower) : count_query(source_lower, lower);
-    } else if (!slice_equal(upper, source_upper)) {
-        is_wider = source_upper.size > 0 && kv_range_contains(lower, upper, source_upper);
-        *query = is_wider ? count_query(source_upper, upper) : count_query(upper, source_upper);
+    if (!slice_equal(lower, cached_lower)) {
+        is_wider = slice_compare(lower, cached_lower) < 0;
+        *query = is_wider ? count_query(lower, cached_lower) : count_query(cached_lower, lower);
+    } else if (!slice_equal(upper, cached_upper)) {
+        is_wider = cached_upper.size > 0 && kv_range_contains(lower, upper, cached_upper);
+        *query = is_wider ? count_query(cached_upper, upper) : count_query(upper, cached_upper);
     } else {
         return 0;
     }
     return is_wider ? 1 : -1;
 }
 
-/* Corrects a cached count (`progress->source`) whose key range differs from the wanted range.  For
- * example, if [c, z) is cached and [d, z) is wanted, the keys in [c, d) are counted and subtracted.
- * Sets *is_done when the correction is complete.  This is step 2 at the top of this file. */
+/* Corrects a cached count (`progress->cached`) whose key range differs from the requested range.
+ * For example, if [c, z) is cached and [d, z) is requested, the keys in [c, d) are counted and
+ * subtracted.  Sets *is_done when the correction is complete. */
 static enum err correct_for_bound(const struct counting *counting, struct count_progress *progress,
                                   uint64_t *work, bool *is_done)
 {
     struct list_query query;
-    int sign = find_difference(counting, &progress->source, &query);
+    int sign = find_difference(counting, &progress->cached, &query);
     *is_done = sign == 0;
     if (*is_done)
         return OK;
-    struct list_result part = { .last = progress->last_key };
+    struct list_result part = { .last = progress->last_counted_key };
     enum err err = mvcc_list(counting->mvcc, counting->view, &query, &part, work);
     progress->correction += sign * (int64_t)part.n;
-    progress->last_key = part.last;
+    progress->last_counted_key = part.last;
     *is_done = part.complete;
     return err;
 }
 
-/* Computes the count of keys by correcting a cached count, first for the changes between the two
- * revisions and then for the different bound.  Stops when `*work` is spent, and the next call
- * continues from there.  Sets `counting->result` once both corrections are done. */
-static enum err derive(const struct counting *counting, uint64_t *work)
+/* Computes the number of keys in a range from the cached count of a similar range.  Sets
+ * `counting->result` when done.  If the time budget `*work` runs out first, call it again. */
+static enum err count_from_cache(const struct counting *counting, uint64_t *work)
 {
     struct count_progress *progress = counting->result->count_progress;
     bool is_done = false;
@@ -205,10 +199,14 @@ static enum err derive(const struct counting *counting, uint64_t *work)
         err = correct_for_bound(counting, progress, work, &is_done);
     if (err != OK || !is_done)
         return err;
-    counting->result->n = progress->source.n + (uint64_t)progress->correction;
+    counting->result->n = progress->cached.n + (uint64_t)progress->correction;
     counting->result->complete = true;
-    if (progress->derivation_work <= CHEAP_DERIVATION_WORK)
-        count_cache_remove(&counting->mvcc->counts, &progress->source);
+    /* A client that reads a range page by page causes one count per page, and these counts must not
+     * fill the cache.  So drop the old count if the new one, which the caller will cache, was cheap
+     * to derive from it. */
+    bool was_cheap = progress->correction_work <= CHEAP_CORRECTION_WORK;
+    if (was_cheap)
+        count_cache_remove(&counting->mvcc->counts, &progress->cached);
     return OK;
 }
 
@@ -222,41 +220,46 @@ static enum err scan(const struct counting *counting, uint64_t *work)
 
 typedef enum err method_fn(const struct counting *counting, uint64_t *work);
 
-/* Runs one of the two methods of counting (scan or derive) for one time slice.  Adds the cost to
- * *method_work, the method's total so far, and subtracts it from the caller's budget `*work`. */
+/* Runs the counting function `method` for one time slice.  Adds the time spent to *method_work, the
+ * method's total so far, and subtracts it from the caller's time budget `*work`. */
 static enum err take_turn(const struct counting *counting, method_fn *method, uint64_t *method_work,
                           uint64_t *work)
 {
     uint64_t granted = min_u64(*work, FIRST_TURN_WORK + *method_work / TURN_GROWTH_DIVISOR);
     uint64_t left = granted, rows_work_before = counting->mvcc->rows_work;
     enum err err = method(counting, &left);
-    /* `left` stops at 0, so it misses a wait for the disk that exceeded the turn's budget.  The
-     * running total `rows_work` includes that wait. */
-    uint64_t spent = max_u64(granted - left, counting->mvcc->rows_work - rows_work_before);
+    uint64_t budget_used = granted - left;
+    uint64_t read_work = counting->mvcc->rows_work - rows_work_before;
+    /* A slow disk read can make the method take longer than `granted`.  `budget_used` never exceeds
+     * `granted`, but `read_work` includes the full time of all reads. */
+    uint64_t spent = max_u64(budget_used, read_work);
     *method_work += spent;
     work_spend(work, spent);
     return err;
 }
 
-/* Continues counting the keys of a large range, and caches the result.  Alternates between scanning
- * the range and deriving the number from a cached count, until one method finishes. */
+/* Continues counting the keys of a large range, and caches the result.
+ *
+ * There are two methods: scan the whole range, or take the cached count of a similar range and
+ * count only the difference.  It is not known in advance which is faster, so they take turns until
+ * one finishes. */
 static enum err continue_count(const struct counting *counting, uint64_t *work)
 {
     struct list_result *result = counting->result;
     struct count_progress *progress = result->count_progress;
     enum err err = OK;
     while (err == OK && !result->complete && *work > 0) {
-        if (!can_derive(counting->mvcc, progress))
+        if (!can_use_cached_count(counting->mvcc, progress))
             err = scan(counting, work);
-        else if (progress->derivation_work <= progress->scan_work)
-            err = take_turn(counting, derive, &progress->derivation_work, work);
+        else if (progress->correction_work <= progress->scan_work)
+            err = take_turn(counting, count_from_cache, &progress->correction_work, work);
         else
             err = take_turn(counting, scan, &progress->scan_work, work);
     }
     if (err != OK || !result->complete)
         return err;
     if (is_final(counting->mvcc, counting->view) &&
-        progress->cache_clears == counting->mvcc->counts.clears)
+        progress->cache_generation == counting->mvcc->counts.generation)
         count_cache_add(&counting->mvcc->counts, (struct known_count){ blob_copy(counting->lower),
                                                                        blob_copy(counting->upper),
                                                                        counting->view, result->n });
@@ -302,8 +305,8 @@ enum err mvcc_count(struct mvcc *mvcc, struct kv_position view, const struct lis
             return err;
         result->count_progress = memory_new(sizeof *result->count_progress);
         result->count_progress->scan_work = scan_work;
-        result->count_progress->cache_clears = mvcc->counts.clears;
-        begin_derivation(&counting, result->count_progress);
+        result->count_progress->cache_generation = mvcc->counts.generation;
+        begin_correction(&counting, result->count_progress);
     }
     return continue_count(&counting, work);
 }

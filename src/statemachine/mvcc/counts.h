@@ -8,7 +8,8 @@
 #include <holdfast/kv.h>
 #include <holdfast/statemachine_reads.h>
 
-/* Returns true if `query` asks for the number of all keys in a range, which mvcc_count can find. */
+/* Returns true if `query` only counts the keys of a range, with no pattern, delimiter, permission
+ * check or `changed_only`.  mvcc_count accepts only such queries. */
 bool list_query_is_plain_count(const struct list_query *query);
 /* Has the same contract and the same result as mvcc_list, for a query that is a plain count.  It
  * saves work by using this node's cache of earlier counts, so the work that it spends differs from

@@ -112,16 +112,20 @@ static enum err visit(struct reading *reading, const struct walk *walk)
     reading->result->examined_bytes += change_row_weight(&row);
     if (!is_selected(reading, row.key))
         return OK;
+    /* A compaction keeps one version of each key: the one that was current at the compaction
+     * revision.  Skip the key's other compacted changes, which may still be stored. */
     if (row.at.revision <= mvcc->compacted) {
         enum err err =
             mvcc_find(mvcc, kv_view_at(mvcc->compacted), row.key, &current, reading->work);
-        /* The history up to the compaction revision is discarded, except for `current`, the version
-         * that the key had at that revision.  Skip every other change.  That includes changes after
-         * `current`, which exist if an import from etcd has deleted the key and then inserted it
-         * again at an older revision. */
-        if (err != OK || row.at.revision != current.row.at.revision ||
-            row.at.sub != current.row.at.sub)
+        if (err != OK)
             return err == ERR_KEY_NOT_FOUND ? OK : err;
+        /* Test for equality, because a higher position does not always mean a newer change.  An
+         * import from etcd may delete a key at revision 9, and then insert its new version at
+         * revision 7. */
+        bool is_current =
+            row.at.revision == current.row.at.revision && row.at.sub == current.row.at.sub;
+        if (!is_current)
+            return OK;
     }
     add_change(reading, &row);
     return OK;

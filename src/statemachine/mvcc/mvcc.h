@@ -60,13 +60,14 @@ struct mvcc {
     /* `keys` is the number of keys that exist.  `data_bytes` is how many bytes those keys and their
      * values count toward the quota (see key_data_bytes). */
     uint64_t keys, data_bytes;
-    /* `charged` is an upper bound on the bytes that all changes so far have added to the state's
-     * file.  A delete adds bytes too, because it is recorded in the history.  The bytes for
-     * deleting a key are added to `charged` in advance, when the key is created.  `prepaid` is the
-     * sum of those advance charges for the keys that still exist. */
-    uint64_t charged, prepaid;
-    /* The total size in bytes of all changes ever made.  Each change counts its key, its value and
-     * KEY_OVERHEAD (change_row_weight). */
+    /* An upper bound on the bytes that all changes so far have added to the state's file, plus
+     * `prepaid`. */
+    uint64_t charged;
+    /* The bytes that are reserved for deleting all existing keys.  Deleting a key takes space,
+     * because it adds a row to the history. */
+    uint64_t prepaid;
+    /* The total size in bytes of all changes ever made, including compacted ones.  The size of a
+     * change is that of its key and its value, plus KEY_OVERHEAD. */
     uint64_t offset;
     /* The sum of the checksums of all puts ever made.  Nodes compare digests of their states to
      * detect divergence.  This sum goes into the digest, so that the digest also covers old
@@ -82,8 +83,8 @@ struct mvcc {
 
     /* ---- fields that are local to this node, so no command's result may depend on them */
 
-    /* No key has been deleted after this position in the history.  A read at a later position need
-     * not search TABLE_DELETED, because every key that existed at that position still exists. */
+    /* A position in the history at or after the latest delete.  A read at any later position can
+     * ignore TABLE_DELETED, because none of the keys that the read sees has been deleted since. */
     struct kv_position last_delete;
     /* The bounds of a range whose keys are still being deleted, but which reads already treat as
      * empty (mvcc_publish_range_delete).  Both are NULL if there is no such range. */
@@ -91,11 +92,12 @@ struct mvcc {
     /* The id of an ended lease whose keys are still being deleted, or 0 if there is none.  Reads
      * already treat those keys as gone (mvcc_publish_lease_end). */
     uint64_t ending_lease;
-    /* A sweep is a pass that deletes the versions that a compaction has made unreadable.  `horizon`
-     * is the compaction revision of the latest sweep, which may still be running.  Reads of
-     * revisions below `horizon` fail.  `swept` is the compaction revision of the last completed
-     * sweep. */
-    uint64_t horizon, swept;
+    /* The oldest revision that this node can still read.  A background pass, the sweep, deletes the
+     * key versions that only older revisions need. */
+    uint64_t horizon;
+    /* The revision up to which the sweep has finished.  It is below `horizon` while a sweep runs,
+     * and equal to `horizon` otherwise. */
+    uint64_t swept;
     /* The position of the next change that the sweep (the deletion of compacted versions)
      * examines. */
     struct kv_position sweep_at;
@@ -112,12 +114,14 @@ struct mvcc {
     /* A running total of the estimated processor time of all row reads, in units of about 50 ns.
      * To find the cost of one lookup, compare the values before and after it. */
     uint64_t rows_work;
-    /* The value of store_work() at the last call of mvcc_spend.  store_work() is the total time
-     * that the store has spent waiting for the disk and handling long keys.  Each call of
-     * mvcc_spend charges the caller's budget only for the increase since the previous call. */
+    /* The store's total time on disk waits and key checksums (store_work in work.h), as of the last
+     * call of mvcc_spend.  The next call subtracts only the increase from its caller's time
+     * budget. */
     uint64_t store_work_spent;
-    struct claim_cache claims; /* Lets a pop jump over the claimed jobs of a queue. */
-    struct count_cache counts; /* Recent counts of large ranges, which speed up further counts. */
+    /* Speeds up KV_POP, the operation that finds the first unclaimed job in a queue of keys. */
+    struct claim_cache claims;
+    /* Caches the results of recent requests to count the keys in a range. */
+    struct count_cache counts;
 };
 
 /* Returns the position that the next change will get.  A read at this position sees all changes so

@@ -87,16 +87,16 @@ void list_result_set_last(struct list_result *result, struct slice key)
     result->last = last;
 }
 
-/* Ends the page, and makes the next page continue after the last returned item.  The scan may have
- * gone further, over deleted keys.  But each node purges deleted keys at a different time, so the
- * last scanned key could differ from node to node. */
 void list_result_end_with_more(struct list_result *result)
 {
     struct kv_item item = { 0 };
     for (size_t at = 0; kv_page_next(&result->items, &at, &item);)
         ;
+    /* The result must be the same on every node, so continue after the last returned key.  The last
+     * scanned key could be a deleted key that only some nodes still store. */
     list_result_set_last(result, item.key);
-    result->complete = result->more = true;
+    result->complete = true; /* The page is finished, but the listing is not. */
+    result->more = true;
 }
 
 /* ---- skipping folders and other ranges */
@@ -157,7 +157,8 @@ static void grow_page(const struct listing *listing, size_t item_size)
     uint64_t average_item = needed / (listing->result->n + 1) + 1;
     if (limit > 0)
         expected = MIN(expected, limit * average_item);
-    /* For a small step, the page's own geometric growth needs fewer copies. */
+    /* kv_page_add enlarges the buffer by half whenever it is full.  Reserving in advance pays off
+     * only if it replaces several of those reallocations. */
     if (expected > 2 * page->capacity)
         kv_page_reserve(page, expected);
 }
@@ -232,9 +233,7 @@ static enum err add_entry(struct listing *listing, struct slice key, struct vers
     return err;
 }
 
-/* Adds `key` to the listing, unless the query's filter rejects it.  A query with a delimiter lists
- * a folder such as "a/" in place of the keys "a/1" and "a/2".  The filter is still called with the
- * keys, so "a/" appears only if the filter accepts one of them. */
+/* Adds `key` to the listing, unless the query's filter rejects it. */
 static enum err add_item(struct listing *listing, struct slice key, struct version *version)
 {
     const struct list_query *query = listing->query;
@@ -242,6 +241,8 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     if (query->filter == NULL)
         return add_entry(listing, key, version);
     size_t mark = tables_copy_count(&listing->mvcc->tables);
+    /* The filter gets the full key, such as "a/1", even if the result will show only its folder
+     * "a/". */
     enum err err = query->filter(query->arg, key, version, &choice);
     if (err == OK && choice == LIST_ADD)
         return add_entry(listing, key, version);
@@ -251,19 +252,17 @@ static enum err add_item(struct listing *listing, struct slice key, struct versi
     return err;
 }
 
-/* Handles one key for a query with `changed_only`, which asks for the keys that were put or deleted
- * after the revision `listing->view`.  Adds `key` to the page if it is such a key.
- *
- * Checking `row` is not enough.  Deleting a large range, or a lease's keys, takes effect for
- * readers at once, but the rows are updated only gradually.  So `key` also counts as changed if
- * such an unfinished delete covers it. */
+/* Handles one key for a `changed_only` query, which asks for the keys that were put or deleted
+ * since the history position `listing->view`. */
 static enum err add_if_changed(struct listing *listing, struct slice key,
                                const struct index_row *row)
 {
     const struct mvcc *mvcc = listing->mvcc;
     struct kv_position latest = kv_view_at(mvcc_readable_revision(mvcc));
-    bool changed = !kv_position_before(row->at, listing->view) ||
-                   mvcc_is_in_deleting_range(mvcc, latest, key) ||
+    bool has_row_changed = !kv_position_before(row->at, listing->view);
+    /* Deleting a range or ending a lease takes effect at once, but removes the rows gradually.  So
+     * a key can be deleted although its row has not changed yet. */
+    bool changed = has_row_changed || mvcc_is_in_deleting_range(mvcc, latest, key) ||
                    mvcc_has_ending_lease(mvcc, latest, row);
     if (changed)
         return add_item(listing, key, &(struct version){ 0 });
@@ -304,11 +303,11 @@ static enum err visit(struct listing *listing, const struct walk *walk)
         return OK;
     if (listing->query->changed_only)
         return add_if_changed(listing, walk->key, &version.row);
-    /* A count only asks whether the key existed at the revision being read (`listing->view`).  It
-     * did if it was created before that revision and still exists.  So skip the search for the
-     * key's old version. */
-    if (listing->query->count_only && is_live &&
-        version.row.create_revision < listing->view.revision)
+    bool is_known_to_exist_at_view =
+        is_live && version.row.create_revision < listing->view.revision;
+    /* To count a key, it is enough to know that it existed.  Skip the search for its old
+     * version. */
+    if (listing->query->count_only && is_known_to_exist_at_view)
         return add_entry(listing, walk->key, &version);
     if (!kv_position_before(version.row.at, listing->view))
         err = mvcc_find_before(listing->mvcc, listing->view, walk->key, version.row.at, &version,
@@ -341,16 +340,13 @@ static int merge_order(const struct listing *listing)
 }
 
 /* A fast path for count-only queries: counts many rows of TABLE_KEYS in one step, without looking
- * at them.  The function does nothing in these cases, where some rows may have to be left out of
- * the count:
- *   - `keys_only` is false.  walk_rest sets it only for a plain count at the latest revision.
- *   - A range is being deleted.  Some of its rows still exist, but reads must not see them.
- *   - The query has a pattern, which each key must match. */
+ * at them.  Does nothing if some of the rows may have to be left out of the count. */
 static enum err count_many(struct listing *listing)
 {
     uint64_t n = *listing->work;
-    if (!listing->live.range.keys_only || listing->mvcc->deleting_lower != NULL || n == 0 ||
-        listing->pattern != NULL)
+    bool needs_row_contents = !listing->live.range.keys_only;
+    bool is_range_delete_running = listing->mvcc->deleting_lower != NULL;
+    if (needs_row_contents || is_range_delete_running || n == 0 || listing->pattern != NULL)
         return OK;
     enum err err = walk_skip_keys(&listing->live, &n);
     listing->result->n += n;
@@ -358,15 +354,14 @@ static enum err count_many(struct listing *listing)
     return err;
 }
 
-/* A shortcut for a listing with a delimiter, which needs only one key such as "a/x" to report the
- * folder "a/".  Call this before visiting a deleted key.  If the next live key is in the same
- * folder, this function visits the live key first.  If that adds the folder to the result, the
- * listing skips the rest of the folder, which may hold many deleted keys.
+/* Visits the next live key ahead of its turn, if it is in the same folder as the next deleted key.
  *
- * The shortcut visits a key out of order, and perhaps twice.  So it is not used with a filter,
- * which must see each key once and in order. */
+ * With the delimiter "/", all keys "a/..." are listed as one item, the folder "a/".  One key that
+ * existed at the listed revision is enough to list the folder.  If the live key is such a key, the
+ * folder's deleted keys, which may be many, need not be examined. */
 static enum err try_live_key_first(struct listing *listing)
 {
+    /* A filter must see each key once and in order, which this shortcut does not guarantee. */
     if (listing->query->filter != NULL)
         return OK;
     struct slice folder = folder_of(listing, listing->deleted.key);
@@ -375,10 +370,13 @@ static enum err try_live_key_first(struct listing *listing)
     return is_in_folder ? visit(listing, &listing->live) : OK;
 }
 
-/* Merges two scans, `live` over the existing keys and `deleted` over the deleted keys, and visits
- * the keys in the order of the listing.  Returns when the page of results is complete, or when the
- * time budget is spent.  It also returns when the listing skips a range of keys, because the scans
- * must then be reopened after that range. */
+/* Visits the keys of the iterators `live` and `deleted` in merged order.  Deleted keys matter
+ * because they may still have existed at the revision being listed.
+ *
+ * Returns early in three cases:
+ *   - The page of results is complete.
+ *   - The time budget `listing->work` is spent.
+ *   - The caller must move the iterators past a range of skipped keys (`listing->must_seek`). */
 static enum err merge(struct listing *listing)
 {
     struct walk *live = &listing->live, *deleted = &listing->deleted;
@@ -421,19 +419,24 @@ static enum err merge(struct listing *listing)
     return OK;
 }
 
-/* Narrows `range` to the keys that the next scan should cover.  First it cuts off the part that
- * skip_range has jumped over, such as the contents of a folder.  Then it keeps only the next
- * stretch of keys that the client may read.  Returns false if no keys are left. */
-static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_range *range)
+/* Removes from `range` the keys that the listing has already skipped with skip_range.  Returns
+ * false if no keys are left. */
+static bool narrow_past_skipped(const struct listing *listing, struct walk_range *range)
+{
+    const struct blob *bound = listing->result->bound;
+    if (bound == NULL)
+        return true;
+    struct slice lower = range->backward ? NO_ROW : blob_slice(bound);
+    struct slice upper = range->backward ? blob_slice(bound) : NO_ROW;
+    return slice_narrow(&range->lower, &range->upper, lower, upper);
+}
+
+/* Narrows `range` to its next contiguous part that the client has permission to read.  The new
+ * bounds may point into `buf`.  Returns false if there is no such part. */
+static bool narrow_to_readable(struct listing *listing, unsigned char *buf,
+                               struct walk_range *range)
 {
     const struct auth_rights *reader = listing->query->reader;
-    const struct blob *bound = listing->result->bound;
-    if (bound != NULL) {
-        struct slice lower = range->backward ? NO_ROW : blob_slice(bound);
-        struct slice upper = range->backward ? blob_slice(bound) : NO_ROW;
-        if (!slice_narrow(&range->lower, &range->upper, lower, upper))
-            return false;
-    }
     if (reader == NULL)
         return true;
     work_spend(listing->work, WORK_PERMISSION);
@@ -441,10 +444,10 @@ static bool find_rest(struct listing *listing, unsigned char *buf, struct walk_r
 }
 
 /* Opens cursors on the rest of the range, and lists its keys.  Returns when the page of results is
- * complete, or when the budget `listing->work` is spent.
+ * complete, or when the time budget `listing->work` is spent.
  *
- * It also returns when the listing has to jump over many keys (`must_seek`), such as the contents
- * of a folder.  The caller then calls again, to open new cursors past those keys. */
+ * It also returns when the listing has to skip many keys, such as keys that the client has no
+ * permission to read.  The next call then opens new cursors past those keys. */
 static enum err walk_rest(struct listing *listing)
 {
     unsigned char bufs[2][KEY_SIZE_MAX + 1];
@@ -459,7 +462,7 @@ static enum err walk_rest(struct listing *listing)
         .keys_only = counts_without_rows,
     };
     list_query_range(query, bufs[0], &range.lower, &range.upper);
-    if (!find_rest(listing, bufs[1], &range)) {
+    if (!narrow_past_skipped(listing, &range) || !narrow_to_readable(listing, bufs[1], &range)) {
         listing->result->complete = true;
         return OK;
     }

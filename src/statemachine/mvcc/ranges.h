@@ -19,8 +19,8 @@
 MUST_CHECK enum err mvcc_list(struct mvcc *mvcc, struct kv_position view,
                               const struct list_query *query, struct list_result *result,
                               uint64_t *work);
-/* Empties the page in `result`, but remembers where the listing stopped.  The next mvcc_list fills
- * the page with the keys that follow, even if result->complete was set. */
+/* Prepares `result` for the next page of a listing: drops its items, and clears `complete` and
+ * `more`.  The next mvcc_list continues after the key at which the listing stopped. */
 void list_result_continue(struct list_result *result);
 void list_result_set_last(struct list_result *result, struct slice key);
 /* Marks a full page as complete, and records that more keys follow after its last item. */

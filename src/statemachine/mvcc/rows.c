@@ -208,12 +208,13 @@ static uint64_t put_charge(size_t key_size, size_t value_size, bool creates, boo
                       state_row_charge(TABLE_VERSIONS, 2 + key_size + POSITION_SIZE, 0);
     if (creates)
         charge += state_row_charge(TABLE_KEYS, key_size, INDEX_ROW_MAX) + delete_charge(key_size);
-    /* Count the row that attaches the key to its lease.  Also count the rows of a lease and its
-     * deadline, because a put with a time to live creates them. */
-    if (has_lease)
-        charge += state_row_charge(TABLE_LEASE_KEYS, LEASE_ID_SIZE + key_size, 0) +
-                  state_row_charge(TABLE_LEASES, OWN_LEASE_KEY_SIZE, OWN_LEASE_ROW_SIZE) +
-                  deadline_charge();
+    if (!has_lease)
+        return charge;
+    charge += state_row_charge(TABLE_LEASE_KEYS, LEASE_ID_SIZE + key_size, 0);
+    /* Assume the worst case, in which the put also creates its lease, as a put with a time to live
+     * does.  That adds two rows: the lease and its deadline. */
+    charge += state_row_charge(TABLE_LEASES, OWN_LEASE_KEY_SIZE, OWN_LEASE_ROW_SIZE);
+    charge += deadline_charge();
     return charge;
 }
 

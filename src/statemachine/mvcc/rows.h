@@ -41,7 +41,7 @@ struct change_row {
     uint64_t create_revision, version, lease; /* All three are 0 if the change is a delete. */
     /* The position of the previous change of the same key.  Its revision is 0 if none is known. */
     struct kv_position previous;
-    /* True if the key existed before this change, so `previous` is a put and not a delete. */
+    /* True if the key existed just before this change. */
     bool replaces;
     bool expired; /* True if the change deletes a key whose time to live or lease has run out. */
     uint64_t time_ms; /* The wall-clock time at which this change was made. */
@@ -56,9 +56,8 @@ bool change_row_decode(struct slice key, struct slice row, struct change_row *ou
 /* Returns about how many bytes the change takes in the store.  The result depends only on the sizes
  * of the key and the value, so it is the same on all nodes.
  *
- * change_row_size is exact, but can differ between nodes.  When a deleted key is put again, the new
- * row links to the delete (`previous`).  A node that has already removed the delete after a
- * compaction leaves that link out. */
+ * change_row_size can differ between nodes: a put that recreates a key links to the key's delete
+ * only on nodes that still store that delete. */
 uint64_t change_row_weight(const struct change_row *change);
 
 /* ---- TABLE_VERSIONS: shortcuts into the long history of a key
@@ -69,10 +68,10 @@ uint64_t change_row_weight(const struct change_row *change);
 enum { VERSION_KEY_MAX = 2 + KEY_SIZE_MAX + POSITION_SIZE };
 struct slice version_key(struct slice key, struct kv_position at,
                          unsigned char out[VERSION_KEY_MAX]);
-/* Each change to a key links to the key's previous change.  So that a read of an old revision need
- * not follow the whole chain, TABLE_VERSIONS indexes every 32nd version of a key, and every put
- * that recreates a deleted key.  The read finds the nearest indexed change with one search, and
- * then follows at most this many links. */
+/* Each change to a key links to the key's previous change, and a read of an old revision follows
+ * these links backward.  To shorten that walk, TABLE_VERSIONS indexes every VERSION_STRIDE-th
+ * version of a key, and every put that recreates a deleted key.  A read starts at the nearest
+ * indexed change, so it follows at most VERSION_STRIDE links. */
 enum { VERSION_STRIDE = 32 };
 /* Returns true if `change` is one of the changes that have a row in TABLE_VERSIONS. */
 bool change_row_is_indexed(const struct change_row *change);
@@ -85,15 +84,16 @@ bool change_row_is_indexed(const struct change_row *change);
 enum {
     LEASE_ID_SIZE = 8,
     LEASE_ROW_SIZE = 49,
-    /* A put with a time to live creates a lease for its key, which is stored in two rows
-     * (lease/own_leases.c).  These are the sizes of the first row's key and value, and of the key
-     * of the second row, which holds the deadline. */
+    /* A key with a time to live has a lease of its own (lease/own_leases.c).  These are the key
+     * size and the value size of that lease's row in TABLE_LEASES. */
     OWN_LEASE_KEY_SIZE = 17,
     OWN_LEASE_ROW_SIZE = 25,
+    /* The key size of the row in TABLE_LEASES that indexes a time to live by its deadline. */
     DEADLINE_KEY_SIZE = 25,
 };
 
-/* Returns the most bytes that the row with the deadline of one key can add to the state's file. */
+/* A key with a time to live has a row in TABLE_LEASES that records when the key expires.  Returns
+ * the most bytes that this row can add to the state's file. */
 uint64_t deadline_charge(void);
 /* Returns the most bytes that deleting a key can add to the state's file.  This space is reserved
  * in advance, by the put that creates the key, so that a delete never fails for lack of space. */

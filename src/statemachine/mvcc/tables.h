@@ -33,8 +33,8 @@ struct tables {
      * part of the digest by which nodes compare their states. */
     uint64_t sum;
     /* For each table, the ranges of keys that are known to be empty, so that scans can skip them.
-     * tables_replace splits a range when it creates a row inside it.  Do not record ranges for a
-     * table that gets rows in any other way, because scans would skip those rows. */
+     * Record ranges only for tables whose rows are all created by tables_replace.  No other
+     * function updates the ranges, so scans would miss a row that was created elsewhere. */
     struct key_gaps gaps[STATE_TABLES];
 };
 
@@ -75,11 +75,12 @@ void tables_replace(struct tables *tables, enum state_table table, struct slice 
                     struct slice old, struct slice row);
 /* The next functions write and read the row `name` of TABLE_META.  A number is stored as decimal
  * text, and an id as hexadecimal text.  A get returns ERR_NOT_FOUND if the row is absent, and
- * ERR_CORRUPT if it cannot be parsed.  Putting the text NO_ROW deletes the row. */
+ * ERR_CORRUPT if it cannot be parsed. */
 void tables_put_number(struct tables *tables, const char *name, uint64_t number);
 void tables_put_id(struct tables *tables, const char *name, uint64_t id);
 MUST_CHECK enum err tables_get_number(struct tables *tables, const char *name, uint64_t *number);
 MUST_CHECK enum err tables_get_id(struct tables *tables, const char *name, uint64_t *id);
+/* Stores `text` in the row `name` of TABLE_META.  Pass NO_ROW as `text` to delete the row. */
 void tables_put_text(struct tables *tables, const char *name, struct slice text);
 MUST_CHECK enum err tables_get_text(struct tables *tables, const char *name, struct slice *text);
 
@@ -136,10 +137,11 @@ MUST_CHECK enum err walk_next(struct walk *walk);
  * direction. */
 MUST_CHECK enum err walk_jump(struct walk *walk, struct slice key);
 MUST_CHECK enum err walk_skip_tombstones(struct walk *walk);
-/* Advances the iterator `walk` by at most *n existing keys, and sets *n to the number of keys
- * skipped.  This counts keys much faster than walk_next, but works only for keys that have been
- * flushed to the store.  It stops before the next key that is in a write buffer, so *n may become 0
- * although keys remain.  The iterator must run forward, and must have `keys_only` set. */
+/* Counts keys much faster than repeated calls of walk_next.  Advances `walk` by at most *n keys,
+ * and then sets *n to the number of keys skipped.  `walk` must run forward, with `keys_only` set.
+ *
+ * Only keys that have been flushed to the store can be skipped.  So the function may skip fewer
+ * keys than remain, or none. */
 MUST_CHECK enum err walk_skip_keys(struct walk *walk, uint64_t *n);
 void walk_close(struct walk *walk);
 

@@ -49,11 +49,11 @@ enum err mvcc_revision_time(struct mvcc *mvcc, uint64_t revision, uint64_t *time
     return err;
 }
 
-/* Finds the last revision at or before `time_ms` by binary search.  The caller must set *found to
- * the oldest readable revision and its time.  Returns ERR_COMPACTED if even the oldest revision is
- * later than `time_ms`. */
+/* Sets *found to the last revision at or before `time_ms`, by binary search.  Returns ERR_COMPACTED
+ * if even the oldest readable revision is later than `time_ms`. */
 static enum err find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *found)
 {
+    *found = mvcc_oldest(mvcc);
     for (uint64_t high = mvcc_readable_revision(mvcc); found->revision < high;) {
         struct moment middle = { .revision = high - (high - found->revision) / 2 };
         enum err err = mvcc_revision_time(mvcc, middle.revision, &middle.time_ms);
@@ -70,11 +70,11 @@ static enum err find_time(struct mvcc *mvcc, uint64_t time_ms, struct moment *fo
 enum err mvcc_resolve(struct mvcc *mvcc, struct when when, uint64_t now_ms, struct moment *out)
 {
     uint64_t latest = mvcc_readable_revision(mvcc);
-    *out = mvcc_oldest(mvcc);
     if (when.kind == WHEN_TIME)
         return find_time(mvcc, when.value, out);
     if (when.kind == WHEN_AGE)
         return find_time(mvcc, saturating_sub(now_ms, when.value), out);
+    *out = mvcc_oldest(mvcc);
     uint64_t revision = when.kind == WHEN_REVISION ? when.value : latest;
     if (revision < out->revision)
         return ERR_COMPACTED;

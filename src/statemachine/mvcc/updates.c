@@ -1,8 +1,8 @@
-/* updates.c - appends the changes of the next revision, and rolls them back if the revision fails.
+/* updates.c - writes the changes of the next revision, and rolls them back if their transaction
+ * fails.
  *
- * A put appends one row with the new value to TABLE_REVISIONS.  Each key also has a small row in
- * TABLE_KEYS, which the put makes point to the appended row.  The old value stays where it is, and
- * is neither read nor copied.
+ * A put appends a row with the new value to TABLE_REVISIONS.  It then stores the position of that
+ * row in TABLE_KEYS, the index of the keys.  The old value is neither read nor copied.
  *
  * A rollback removes the appended row, and rebuilds the key's row in TABLE_KEYS from the key's
  * previous change. */
@@ -24,13 +24,13 @@
 
 #include <stdlib.h>
 
-/* Subtracts the cost of one change from the time budget `*work`.  The cost is proportional to the
- * memory that the change adds to the write buffer: its value, and up to four tree nodes that each
- * contain the key. */
+/* Subtracts the time for writing one change from the budget `*work`.  The time is estimated from
+ * the number of bytes that the change adds to the write buffer. */
 static void spend_work(const struct change_row *change, uint64_t *work)
 {
-    enum { NODES = 4, NODE_BYTES = 160 };
-    uint64_t buffered_bytes = NODES * (NODE_BYTES + change->key.size) + change->value.size;
+    /* A change writes rows in up to four tables, and each of those rows contains the key. */
+    enum { ROWS = 4, ROW_OVERHEAD = 160 };
+    uint64_t buffered_bytes = ROWS * (ROW_OVERHEAD + change->key.size) + change->value.size;
     work_spend(work, buffered_bytes / WORK_BUFFER_BYTES);
 }
 
@@ -169,7 +169,7 @@ static void insert(struct mvcc *mvcc, struct change_row *change, uint64_t *work)
     unsigned char buf[POSITION_SIZE];
     struct write_buffer *open = &mvcc->tables.open;
     ASSERT(mvcc->unfinished_changes == 0 && mvcc->horizon == mvcc->revision);
-    /* This change alters the past, so the cached counts of past revisions become wrong. */
+    /* Inserting into an old revision invalidates the cached numbers of keys per range. */
     count_cache_clear(&mvcc->counts);
     change->offset = mvcc->offset;
     open->inserts_old_changes = true;
@@ -201,32 +201,34 @@ enum err mvcc_import_put(struct mvcc *mvcc, const struct kv_item *item, uint32_t
     return OK;
 }
 
-/* Removes the key from TABLE_KEYS, and also inserts a delete into the history.  No read needs that
- * delete, because older revisions cannot be read during an import.  But compaction finds an old
- * value only through the change that replaced it.  Without the delete, the key's value would stay
- * in the store forever. */
 void mvcc_import_delete(struct mvcc *mvcc, struct slice key, const struct index_row *before,
                         uint32_t sub, uint64_t *work)
 {
     struct change_row change = {
         .at = { mvcc->revision, sub }, .key = key, .previous = before->at, .replaces = true
     };
+    /* Add the delete to the history.  Without it, the cleanup after a compaction (the sweep) would
+     * never free the key's old value. */
     insert(mvcc, &change, work);
     set_live(mvcc, key, before, NULL);
+    /* Have the old value freed now, because there may never be another compaction.  The whole
+     * history is already compacted, and a full store refuses the writes that would add to it. */
     mvcc_extend_sweep(mvcc, change.at);
 }
 
 /* ---- rolling back */
 
-/* Call when rolling back the put `change`.  If the put recreated a deleted key, this function lists
- * the key in TABLE_DELETED again.  That is skipped if a compaction has meanwhile removed the delete
- * from TABLE_REVISIONS. */
+/* TABLE_DELETED is the index of deleted keys, and a put that recreates a key removes the key from
+ * it.  If `change` is such a put, this function undoes that removal. */
 static enum err restore_deleted(struct mvcc *mvcc, const struct change_row *change)
 {
     unsigned char buf[POSITION_SIZE];
     struct slice row;
+    /* Nothing was removed if the key existed before `change`, or if it has no earlier change. */
     if (change->replaces || change->previous.revision == 0)
         return OK;
+    /* `change->previous` is the change that deleted the key.  Put the key back into TABLE_DELETED
+     * only if compaction has not removed that change meanwhile. */
     enum err err =
         tables_get(&mvcc->tables, TABLE_REVISIONS, position_encode(change->previous, buf), &row);
     if (err == OK)

@@ -29,8 +29,8 @@ void mvcc_expire(struct mvcc *mvcc, struct slice key, const struct index_row *be
 /* A callback that mvcc_undo calls for each change that it rolls back.  `had` is the lease of `key`
  * before the rollback, and `has` is its lease afterwards.  0 means no lease. */
 typedef void lease_undo_fn(void *arg, struct slice key, uint64_t had, uint64_t has);
-/* Rolls back the last change of the uncommitted revision.  Passes to `fn` the leases that the key
- * had before and after the rollback. */
+/* Rolls back the latest put or delete, which must have been made since the last mvcc_commit.  Calls
+ * `fn` with the affected key, and with its leases before and after the rollback. */
 MUST_CHECK enum err mvcc_undo(struct mvcc *mvcc, lease_undo_fn *fn, void *arg, uint64_t *work);
 /* Deleting a large range of keys can take seconds.  This function lets reads see the unfinished
  * revision early: they treat the range [lower, upper) as already empty.  The caller promises that
@@ -46,12 +46,12 @@ void mvcc_commit(struct mvcc *mvcc);
 /* Inserts a key that is imported from etcd, without making a new revision.  The key must not exist
  * yet.  Sets *after to the key's new row in TABLE_KEYS.
  *
- * The put goes into the history at the key's original revision, `item->revision`, which must not
- * exceed the latest revision.  That changes what past revisions contain.  So the caller must first
- * make them unreadable, by compacting the whole history with mvcc_jump.
+ * The put goes into the history at the position (`item->revision`, `sub`).  That revision must not
+ * exceed the latest one.  `sub` must be higher than that of every change so far, which guarantees
+ * that the position is unused.
  *
- * `sub` is the put's sequence number within its revision.  It must be higher than every `sub` used
- * so far, in any revision. */
+ * The put alters past revisions, so the caller must first make them unreadable.  mvcc_jump does
+ * that. */
 MUST_CHECK enum err mvcc_import_put(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
                                     struct index_row *after, uint64_t *work);
 /* Removes a key during an import from etcd.  The caller must first have compacted the whole history

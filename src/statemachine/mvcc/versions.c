@@ -195,8 +195,8 @@ enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct sli
     enum err err = rewind_link(mvcc, view, key, &link, work);
     if (err != OK)
         return err;
-    /* If the link refers to a delete, do not read that change: compaction may have removed its
-     * row. */
+    /* The key's last change before `view` is now at `link.at`.  Read its row only if it is a put:
+     * compaction may have removed the row of a delete. */
     if (!link.is_put)
         return ERR_KEY_NOT_FOUND;
     err = mvcc_read_change(mvcc, link.at, key, &change, work);

@@ -17,21 +17,20 @@
  * key's latest version. */
 struct version {
     struct index_row row;
-    /* `value.data` is NULL until the value has been read, as by mvcc_read_value. */
+    /* `value.data` is NULL if the value has not been read yet.  mvcc_read_value reads it. */
     struct slice value;
 };
 
-/* Finds the version of `key` that was current at `view`, a revision and an index within that
- * revision.  Returns ERR_KEY_NOT_FOUND if the key did not exist at that point.  Call
- * mvcc_read_value to get the value. */
+/* Finds the version of `key` that was current at the position `view` in the history.  Returns
+ * ERR_KEY_NOT_FOUND if the key did not exist then.  Call mvcc_read_value to get the value. */
 MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct version *out, uint64_t *work);
-/* Like mvcc_find, for a caller that already knows `from`, the position of a change of `key`.  The
- * search goes back from there through the key's earlier changes, until it finds one that lies
- * before `view`.
+/* Finds the version of `key` that was current at `view`, for a key that has since been changed or
+ * deleted.  `from` is the position of the key's latest change.  Returns ERR_KEY_NOT_FOUND if the
+ * key did not exist at `view`.
  *
- * Do not pass a put that lies before `view` as `from`.  The function assumes that any `from` before
- * `view` is a delete, and returns ERR_KEY_NOT_FOUND. */
+ * Only versions older than `from` are searched.  So do not call this if `from` is a put before
+ * `view`. */
 MUST_CHECK enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                      struct kv_position from, struct version *out, uint64_t *work);
 /* Refers to one change of a key, which is a put or a delete.  If `at.revision` is 0, no change is
@@ -41,11 +40,10 @@ struct change_link {
     bool is_put;
 };
 /* Finds the last change of `key`, put or delete, before the position `view` in the history.  If
- * *out is a delete older than `mvcc->horizon`, do not read its row: compaction may have removed the
- * row.
+ * *out is a delete in a compacted revision, do not read its row, which may have been removed.
  *
- * A delete of many keys runs in steps, and this function sees the delete only once a step has
- * reached `key`.  mvcc_find differs: it treats all those keys as deleted from the start. */
+ * A large delete writes its changes gradually.  Until it has written the one for `key`, this
+ * function still finds the key's last put, even if mvcc_find already reports the key as gone. */
 MUST_CHECK enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                    struct change_link *out, uint64_t *work);
 /* Sets version->value, unless it is set already.  The value points into the store or the write

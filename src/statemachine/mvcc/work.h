@@ -39,18 +39,18 @@ static inline uint64_t key_extra_work(struct slice key)
     return WORK_SEGMENT * key_extra_segments(key);
 }
 
-/* Subtracts `amount` from the time budget `*work`, but never goes below 0. */
 static inline void work_spend(uint64_t *work, uint64_t amount)
 {
     *work -= amount < *work ? amount : *work;
 }
 
 /* Returns the total time that the store has spent waiting for the disk and verifying the checksums
- * of long keys, in units of about 50 ns.  The store counts these two costs itself, because the
- * caller of a read cannot estimate them. */
+ * of long keys, in units of about 50 ns. */
 static inline uint64_t store_work(const struct state_store *store)
 {
-    return WORK_PER_US * store->waited_us + WORK_LOOKUP * store->verified_segments;
+    uint64_t disk_wait = WORK_PER_US * store->waited_us;
+    uint64_t key_checksums = WORK_LOOKUP * store->verified_segments;
+    return disk_wait + key_checksums;
 }
 
 /* Subtracts `amount` from the budget `*work`, which counts units of about 50 ns.  Also subtracts

@@ -95,11 +95,12 @@ static bool locate_nearby(struct buffer_node *finger, const struct buffer_node *
     bool is_beyond_next = backward ? next_order < 0 : next_order > 0;
     if (is_beyond_next)
         return false;
-    /* If `next` has the key, return `next`.  Otherwise the key lies between `finger` and `next`,
-     * and would be inserted as a child of one of them.  The parent is `finger` if it has no child
-     * on that side yet, and `next` if it has one. */
-    const struct buffer_node *child = backward ? RB_LEFT(finger, link) : RB_RIGHT(finger, link);
-    if (next_order == 0 || child != NULL)
+    const struct buffer_node *child_toward_next =
+        backward ? RB_LEFT(finger, link) : RB_RIGHT(finger, link);
+    bool is_at_next = next_order == 0;
+    /* A key between `finger` and `next` is inserted as a child of one of them, on the side that
+     * faces the other.  In a binary search tree, exactly one of those two places is free. */
+    if (is_at_next || child_toward_next != NULL)
         *out = (struct place){ next, next_order };
     return true;
 }
@@ -167,10 +168,9 @@ static void account(struct write_buffer *buffer, enum state_table table,
     uint64_t segments = 1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE;
     if (!is_appended)
         buffer->segments += (uint64_t)sign * segments;
-    /* `charge` estimates the disk space that the rows will take.  For TABLE_REVISIONS,
-     * state_row_charge assumes that a row is appended at the end of the table.  A row inserted in
-     * the middle can split a page and take more space, so estimate that row as if it were in
-     * TABLE_KEYS. */
+    /* state_row_charge returns the most bytes that a row can add to the file.  For TABLE_REVISIONS
+     * it assumes an append.  A row in the middle can split a page, so use the bound for TABLE_KEYS
+     * instead. */
     enum state_table charged_as = table == TABLE_REVISIONS && !is_appended ? TABLE_KEYS : table;
     if (!node->tombstone)
         buffer->charge +=
@@ -189,18 +189,21 @@ static bool has_neighbour(struct buffer_node *node)
            (after != NULL && after->head[0] - node->head[0] <= NEIGHBOUR_REVISIONS);
 }
 
-/* Estimates how much of an existing LMDB page a flush must rewrite for the buffered row `node`.
- * The unit is 1/PAGE_SHARES of a page.  A row that is appended to TABLE_REVISIONS goes into a new
- * page, so its result is 0. */
+/* A flush rewrites each existing LMDB page in which it changes a row.  Estimates the share of that
+ * cost that is due to the row `node`.  A result of PAGE_SHARES means one whole page. */
 static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table table,
                              struct buffer_node *node)
 {
     if (table != TABLE_REVISIONS)
         return buffer->writes_adjacent_keys ? 1 : PAGE_SHARES;
-    if (!node->tombstone && !buffer->inserts_old_changes)
+    bool is_appended = !node->tombstone && !buffer->inserts_old_changes;
+    /* An appended row goes into a new page, so no existing page is rewritten for it. */
+    if (is_appended)
         return 0;
     if (!has_neighbour(node))
         return PAGE_SHARES;
+    /* Other changed rows probably lie in the same page, which the flush rewrites only once.  So
+     * return only a fraction of a page (PAGE_SHARES), in proportion to this row's size. */
     size_t bytes = node->tombstone ? buffer->swept_bytes : node->row_size;
     size_t bytes_in_page = bytes < INLINE_ROW_MAX ? bytes : 0;
     return (uint8_t)(1 + bytes_in_page * PAGE_SHARES / INLINE_ROW_MAX);

@@ -37,8 +37,8 @@ struct buffer_node {
     /* True if neither the store nor an older write buffer has this key.  Deleting the key then
      * simply removes it from this buffer, and leaves no tombstone. */
     bool is_new : 1;
-    uint32_t row_size;     /* A deleted key (a tombstone) has a row of size 0. */
-    unsigned char bytes[]; /* Holds the key, followed by the row. */
+    uint32_t row_size;     /* The size of the value in bytes, or 0 for a tombstone. */
+    unsigned char bytes[]; /* Holds the key, followed by the value. */
 };
 
 struct buffer_table {
@@ -63,9 +63,10 @@ struct write_buffer {
      *                   keys are stored, not counting rows appended to TABLE_REVISIONS
      *   freed_bytes     the approximate size of the compacted versions that a flush deletes */
     uint64_t bytes, appended_bytes, charge, segments, freed_bytes;
-    /* Estimates of how many LMDB pages a flush rewrites, in sixteenths of a page.  The first field
-     * is for TABLE_REVISIONS, and the second for all other tables. */
-    uint64_t revisions_page_shares, index_page_shares;
+    /* An estimate of how many LMDB pages of TABLE_REVISIONS a flush rewrites, in sixteenths of a
+     * page. */
+    uint64_t revisions_page_shares;
+    uint64_t index_page_shares; /* The same estimate for all other tables together. */
     /* A caller sets this while it changes consecutive keys.  Such keys often share an LMDB page, so
      * the buffer then estimates fewer pages for the flush to rewrite. */
     bool writes_adjacent_keys;

@@ -8,11 +8,7 @@
  *   3. The remaining operations are applied.
  *
  * Guards must see the state from before the program, so they all run before the first change.
- *
- * A guard cannot instead run later and read the old revision.  Such a read steps over deleted keys,
- * and each node purges deleted keys at its own time, so the read would cost more on some nodes than
- * on others.  A program fails if its reads cost too much.  The same program could thus fail on one
- * node and succeed on another. */
+ * "Programs" in docs/internals/MVCC.md has more. */
 #include "program.h"
 
 #include "../lease/lease_store.h"
@@ -79,15 +75,14 @@ static int64_t ordinary_read_max(const struct command *command)
     return (int64_t)work;
 }
 
-/* Returns how much reading a transaction may do, in units of estimated processor time (work.h).
- * The limit depends on `cost`, the class that the leader has given to the transaction's log
- * entry. */
-static int64_t read_max_of(enum write_cost cost, const struct command *command)
+/* Returns the estimated processor time (work.h) that a transaction may spend on reading. */
+static int64_t read_max_of(enum write_cost cost_class, const struct command *command)
 {
-    if (cost == EXPENSIVE_READS)
+    if (cost_class == EXPENSIVE_READS)
         return PROGRAM_READ_MAX;
-    int64_t beyond_ordinary = cost == NOT_EXPENSIVE ? 0 : PROGRAM_READ_MAX / MODERATE_GROUP_MAX;
-    return ordinary_read_max(command) + beyond_ordinary;
+    if (cost_class == NOT_EXPENSIVE)
+        return ordinary_read_max(command);
+    return ordinary_read_max(command) + PROGRAM_READ_MAX / MODERATE_GROUP_MAX;
 }
 
 /* Resets the transaction to its first operation, and discards what its operations have read and
@@ -120,7 +115,7 @@ static void begin(struct program_run *run, uint64_t revision, const struct comma
     run->outcome = (struct command_result){ .n = n, .results = results };
 }
 
-static bool is_branch(enum kv_op_type type)
+static bool is_guard_or_skip(enum kv_op_type type)
 {
     return type == KV_GUARD || type == KV_SKIP;
 }
@@ -129,24 +124,24 @@ static bool can_fail(const struct kv_op *op)
 {
     bool is_plain_delete =
         op->type == KV_DELETE && op->scope == SCOPE_KEY && op->condition == CONDITION_NONE;
-    return !is_branch(op->type) && !is_plain_delete;
+    return !is_guard_or_skip(op->type) && !is_plain_delete;
 }
 
 /* Returns true if the transaction needs a trial run: a cheap rehearsal that finds out whether the
  * transaction would fail.  The trial is always rolled back, and the real run follows only if the
- * trial succeeded.  Two kinds of transaction need one:
- *
- *   - An operation that can fail follows a range delete.  Deleting a million keys and rolling
- *     back would hold up all other writes for seconds, and a client could repeat that at will.
- *     The trial is cheap because it leaves most of the range in place (simulate_range_delete).
- *   - The transaction has a KV_REVERT that is not a dry run.  The trial only checks the revert's
- *     condition and size. */
+ * trial succeeded. */
 static bool needs_trial(const struct command *command)
 {
     bool deletes_range = false;
     for (uint32_t i = 0; command->type == COMMAND_PROGRAM && i < command->n; i++) {
         const struct kv_op *op = &command->ops[i];
-        if ((deletes_range && can_fail(op)) || (op->type == KV_REVERT && !op->dry_run))
+        /* A failure after a range delete could roll back a million deletes.  That would hold up all
+         * other writes for seconds, and a client could repeat it at will.  A trial only simulates
+         * the range delete. */
+        if (deletes_range && can_fail(op))
+            return true;
+        /* A trial checks a revert's condition and size before any key is reverted. */
+        if (op->type == KV_REVERT && !op->dry_run)
             return true;
         if (op->type == KV_DELETE && op->scope != SCOPE_KEY)
             deletes_range = true;
@@ -179,10 +174,8 @@ static void advance(struct program_run *run, const struct kv_op *op)
     run->next += op->skip;
 }
 
-/* A client can ask a transaction to wait (`must_be_ready`) until its conditions are true or, if it
- * does not begin with a condition, until its pops find jobs in their queues.  Returns true if the
- * operation that has just finished is such a condition and is false, or is such a pop and has found
- * too few jobs. */
+/* A client can ask that its transaction wait until it can succeed (`must_be_ready`).  Returns true
+ * if the operation that has just finished shows that the transaction must keep waiting. */
 static bool shows_not_ready(const struct step *step)
 {
     const struct command *command = step->command;
@@ -191,9 +184,13 @@ static bool shows_not_ready(const struct step *step)
         return false;
     if (op->type == KV_GUARD)
         return !step->result->holds;
-    bool has_found =
+    /* `op` is a pop from a queue.  It does not run until all guards have been evaluated. */
+    bool has_pop_result = step->run->has_run_guards;
+    if (!has_pop_result)
+        return false;
+    bool has_enough_jobs =
         op->dry_run ? step->run->available_jobs >= op->number : step->result->value.size > 0;
-    return step->run->has_run_guards && !has_found;
+    return !has_enough_jobs;
 }
 
 static enum err run_next(struct statemachine *sm, struct program_run *run,
@@ -203,10 +200,10 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work, NULL };
-    /* The first pass over a transaction evaluates its guards (conditions).  Afterwards, the result
-     * of each guard has the type KV_GUARD, and the result of each operation in a branch that is not
-     * taken has the type KV_SKIP.  Later passes run neither kind of operation. */
-    if (run->has_run_guards && is_branch(step.result->type)) {
+    /* All guards (the transaction's conditions) are evaluated before any other operation, so do not
+     * run them again.  Also pass over the branches not taken, whose results have the type
+     * KV_SKIP. */
+    if (run->has_run_guards && is_guard_or_skip(step.result->type)) {
         run->next++;
         return OK;
     }
@@ -233,13 +230,12 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     return OK;
 }
 
-/* Makes the transaction's revision visible to reads while its large delete is still running.
- * Otherwise a linearizable read, which must see this log entry, could wait seconds while a million
- * keys are deleted.
+/* Lets reads see the transaction's final result while its last operation, a large delete, is still
+ * running.  Otherwise a linearizable read, which must see this log entry, could wait seconds while
+ * a million keys are deleted.
  *
- * This is done only if the last operation deletes a range or a lease's keys, because the
- * transaction can then no longer fail.  Reads skip the keys that are being deleted, and so see the
- * final result. */
+ * This is safe because a delete that has begun cannot be refused any more: its limits were checked
+ * beforehand. */
 static void publish_delete_early(struct statemachine *sm, const struct program_run *run,
                                  const struct command *command)
 {

@@ -1,12 +1,11 @@
 /* program.h - runs a transaction, pausing whenever its time budget is spent.
  *
- * Every write of keys is a *program*: a list of operations that is applied completely or not at all
- * (command_program.h).  When a lease ends, its keys are deleted by a program with a single
- * operation.
+ * A transaction is also called a *program*: a list of operations that is applied completely or not
+ * at all (command_program.h).  Even a single put, or the end of a lease, runs as a program.
  *
- * A program does not collect its changes in memory of its own, which would grow with the amount of
- * data changed.  It writes them straight into the next revision, which readers do not see yet.  If
- * an operation fails, the changes are rolled back. */
+ * Each change goes straight into the tables, under the next revision number, which readers do not
+ * see yet.  So a program needs no memory of its own for pending changes.  If an operation fails,
+ * the changes are rolled back. */
 #ifndef STATEMACHINE_TXN_PROGRAM_H
 #define STATEMACHINE_TXN_PROGRAM_H
 
@@ -40,8 +39,8 @@ struct program_run {
      * reverts keys to an earlier revision. */
     uint64_t oldest;
     uint32_t changes; /* How many puts and deletes the transaction has made so far. */
-    /* The disk space that a revert will need.  The revert computes this total before it changes any
-     * key. */
+    /* How much a KV_REVERT, which restores keys to earlier values, will grow the state.  The revert
+     * adds this up before it writes, so that it cannot run out of space halfway. */
     struct growth growth;
     /* True once the first pass over the operations has ended.  That pass changes no keys.  It
      * evaluates the guards (the transaction's conditions), which select the branches to run.  The
@@ -61,11 +60,11 @@ struct program_run {
      * page. */
     size_t page_at;
     uint64_t range_keys; /* How many keys of its range the current operation has examined so far. */
-    /* A pop (KV_POP) looks for the first job in a queue that no worker has claimed.  `claim_scan`
-     * is its position in the cache of claimed jobs (claim_cache.h).  If the cache shows that the
-     * next jobs are all claimed, the pop skips them: it sets `jump_to`, and continues after that
-     * key.  Otherwise `jump_to` is empty. */
+    /* The current KV_POP's position in the cache that remembers which jobs of a queue are already
+     * claimed by workers (claim_cache.h). */
     struct claim_scan claim_scan;
+    /* The last key of a run of jobs that the cache knows to be claimed.  The pop continues its scan
+     * after this key.  Empty if there is nothing to skip. */
     struct slice jump_to;
     /* False if the current pop must examine every job, and must neither read nor update the cache
      * of claimed jobs. */
@@ -79,9 +78,9 @@ struct program_run {
      * time (work.h).  `read_left` is what remains of that limit.  The transaction fails if
      * `read_left` becomes negative. */
     int64_t read_max, read_left;
-    /* A trial run only tests whether the transaction would fail, and does not really delete ranges.
-     * Instead, `hidden` lists the indexes of the range deletes that it has passed so far.  Later
-     * operations treat the keys in those ranges as deleted. */
+    /* The range deletes that have only been simulated, as indexes into the command's `ops`.  A
+     * trial run, which only tests whether the transaction would fail, does not empty a deleted
+     * range.  Its later scans skip the keys in these ranges instead. */
     uint32_t n_hidden, hidden[PROGRAM_RANGES_MAX];
     /* The results so far.  Once `outcome.err` is set, the transaction is being rolled back. */
     struct command_result outcome;
@@ -93,8 +92,9 @@ struct program_run {
 /* Begins or continues executing a transaction (COMMAND_PROGRAM) or a COMMAND_END_LEASE, until the
  * time budget `*work` is spent.  The caller must have checked the command's permissions.
  *
- * When the command is finished, `run->revision` is 0, and the caller must call mvcc_commit.
- * `result` then has the outcome, and points into `run`.
+ * Call again as long as `run->revision` is nonzero, which means that the command is in progress.
+ * After the last call, `result` has the outcome and points into `run`, and the caller must call
+ * mvcc_commit.
  *
  * A failure of the command is reported in `result->err`, not in the return value.  The function
  * returns an error only in two cases: if the store fails, or if a paused read-only transaction

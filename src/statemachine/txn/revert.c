@@ -31,10 +31,8 @@
 #include <holdfast/statemachine_reads.h>
 
 enum {
-    /* The cost of reverting one key, in units of about 50 ns of the event loop's time budget.  The
-     * cost is set high because each key may need a disk read for its old version.  The budget of
-     * one loop iteration then allows a revert no more reads of values than it allows a listing of
-     * keys. */
+    /* The cost of reverting one key, in units of about 50 ns of the event loop's time budget.  It
+     * is high because the key's old version may have to be read from disk. */
     WORK_OLD_VERSION = 160,
 };
 
@@ -129,6 +127,17 @@ static enum err write_change(const struct step *step, struct slice key, struct v
     return mvcc_put(mvcc, key, before, then->value, 0, &row, step->work);
 }
 
+/* Returns true if `key` is a held lock, and was written again after its creation.  Such a write may
+ * have detached the key from its lease, so the test for a lease in must_skip can miss the lock.  A
+ * revert must never delete a held lock. */
+static bool is_overwritten_held_lock(const struct step *step, struct slice key,
+                                     const struct version *now)
+{
+    bool is_overwritten = now->row.version > 1;
+    /* Recognize the lock by its name, which ends in "/" and the id of an existing lease. */
+    return is_overwritten && lock_key_is_unambiguous(key) && leases_is_lock_key(step->sm, key);
+}
+
 static enum err revert_key(const struct step *step, struct slice key)
 {
     const struct kv_op *op = step->op;
@@ -144,12 +153,8 @@ static enum err revert_key(const struct step *step, struct slice key)
         err = compare(step, key, &then, &now, &differs);
     if (err != OK || !differs)
         return err;
-    /* The revert must not delete the key of a lock that is still held.  A lock's key normally has a
-     * lease, and must_skip skips every key with a lease.  But the key may have lost its lease
-     * if a client has overwritten it (`version` > 1).  So check the key's name too.  A lock's key
-     * ends in "/" and the id of a lease, and the lock is held as long as that lease exists. */
-    bool breaks_lock = !exists(&then) && now.row.version > 1 && lock_key_is_unambiguous(key) &&
-                       leases_is_lock_key(step->sm, key);
+    bool would_delete = !exists(&then);
+    bool breaks_lock = would_delete && is_overwritten_held_lock(step, key, &now);
     if (must_skip(&then, &now) || breaks_lock) {
         report(step, key, REVERT_SKIP);
         return OK;

@@ -7,11 +7,11 @@
 
 #include <holdfast/err.h>
 
-/* Runs or continues a KV_REVERT.  If `run->is_range_unfinished` is set afterwards, the revert is
- * unfinished, and this must be called again.
+/* Runs or continues a KV_REVERT.  Call again as long as `run->is_range_unfinished` is set.
  *
- * Before a revert really writes, it must succeed in a trial run (`run->is_trial`), which is rolled
- * back.  The revert's condition and the free space are checked only in that trial run. */
+ * A revert that writes must be run twice.  The first run, with `run->is_trial` set, writes nothing
+ * and makes all checks, such as for free space.  The second run writes without repeating those
+ * checks, so it cannot be refused halfway. */
 MUST_CHECK enum err operation_revert(const struct step *step);
 
 #endif

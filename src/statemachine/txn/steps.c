@@ -39,10 +39,8 @@
 enum {
     INTEGER_TEXT_MAX = 20,
     PADDING_CHARACTER_MAX = 4, /* The most bytes that padding_character returns. */
-    /* Some transactions first get a trial run, which only finds out whether they would fail.  In
-     * that run, a range delete searches the transaction's other operations for keys in its range
-     * (simulate_range_delete).  Searching this many operations costs one unit of work (about 50
-     * ns). */
+    /* simulate_range_delete loops over all operations of the transaction.  This many iterations
+     * cost one unit of work (about 50 ns). */
     OPS_PER_WORK_UNIT = 2,
     /* A put with `keep_value` copies the key's stored value into the new version of the key.
      * Copying this many bytes, and later writing them to disk, costs one unit of work (about 50
@@ -178,14 +176,15 @@ static enum err list_filtered(const struct step *step, struct list_query query,
     return err;
 }
 
-/* Adds the bytes in `run->values` from the offset `before` onward to the operation's result.  Fails
- * if the transaction's results have become too large to return, or too large to be stored for
- * retries with an idempotency key. */
-static enum err add_value(const struct step *step, size_t before)
+/* Call after appending to `run->values`, with the size that it had before.  Updates the size of the
+ * operation's result.  Fails if the transaction's results have become too large to return, or to
+ * save for a retry. */
+static enum err count_result_bytes(const struct step *step, size_t old_size)
 {
     const struct program_run *run = step->run;
-    step->result->value.size += run->values.size - before;
-    work_spend(step->work, (run->values.size - before) / WORK_READ_BYTES);
+    size_t appended = run->values.size - old_size;
+    step->result->value.size += appended;
+    work_spend(step->work, appended / WORK_READ_BYTES);
     if (run->values.size > BATCH_RESULT_MAX)
         return ERR_TOO_LARGE;
     bool is_logged = run == step->sm->run;
@@ -211,9 +210,9 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
     growth_add_put(&growth, key.size, old, value.size, lease != 0);
-    /* Skip the quota check in a trial run, which only tests whether the transaction would fail.  A
-     * trial does not really delete ranges, so it frees less quota than the real run will.  The
-     * check could therefore refuse a transaction that fits. */
+    /* A trial run, which rehearses the transaction, only simulates range deletes.  The keys in
+     * those ranges still count toward the quota, so a put could fail here that fits in the real
+     * run.  So exempt the put from the quota. */
     if (step->run->is_trial)
         growth.data_bytes = 0;
     bool is_claim = step->op->type == KV_POP;
@@ -257,10 +256,8 @@ static bool lease_is_authorized(const struct step *step)
     return false;
 }
 
-/* Writes `value` to `key`.  If the operation names a lease, the key is attached to that lease.  The
- * function first checks the lease, or creates it if the operation has a time to live.  With
- * op->keep_value, and for a KV_TOUCH, the key keeps its current value.  With op->keep_lease, it
- * keeps its current lease. */
+/* Writes `value` to `key`, and attaches the key to the lease op->lease, if there is one.  The
+ * operation can ask to keep the key's old value or its old lease instead. */
 static enum err set(const struct step *step, struct slice key, struct version *before,
                     struct slice value)
 {
@@ -325,7 +322,7 @@ static enum err add(const struct step *step, struct version *before)
     if (err != OK)
         return err;
     kv_page_append(&step->run->values, slice_text(text));
-    err = add_value(step, size);
+    err = count_result_bytes(step, size);
     if (err != OK)
         return err;
     bool takes_lease = before == NULL || (before->row.lease == 0 && step->op->ttl_ms != 0);
@@ -353,12 +350,16 @@ static enum err touch(const struct step *step, struct version *version)
     return err == OK && step->result->own_lease == 0 ? ERR_BAD_REQUEST : err;
 }
 
+static bool is_lease_expiry(const struct command *command)
+{
+    /* When the leader expires a lease, it puts the log index of the grant in `lease.granted`.  When
+     * a client revokes a lease, that field is 0. */
+    return command->type == COMMAND_END_LEASE && command->lease.granted != 0;
+}
+
 static void delete_key(const struct step *step, struct slice key, const struct version *before)
 {
-    /* Record whether the key expired or a client deleted it.  A COMMAND_END_LEASE has
-     * `lease.granted` set if the leader found the lease expired, and 0 if a client revoked the
-     * lease. */
-    if (step->command->type == COMMAND_END_LEASE && step->command->lease.granted != 0)
+    if (is_lease_expiry(step->command))
         mvcc_expire(&step->sm->mvcc, key, &before->row, step->work);
     else
         mvcc_delete(&step->sm->mvcc, key, &before->row, step->work);
@@ -420,7 +421,7 @@ static bool is_hidden(const struct step *step, struct slice key, uint64_t revisi
     return false;
 }
 
-static enum err delete_if_covered(const struct step *step, struct slice key)
+static enum err delete_if_in_range(const struct step *step, struct slice key)
 {
     struct mvcc *mvcc = &step->sm->mvcc;
     struct version before;
@@ -434,15 +435,13 @@ static enum err delete_if_covered(const struct step *step, struct slice key)
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-/* Simulates a range delete during a trial run, which only finds out whether the transaction would
- * fail.  To save time, the function just records the range in `run->hidden`.  Later listings then
- * skip the range's keys.
+/* A cheap substitute for a range delete, used in a trial run: a rehearsal of the transaction that
+ * is always rolled back.  Most keys of the range stay stored, and later scans skip them
+ * (is_hidden).
  *
- * That is not enough for two kinds of key in the range, so the function really deletes them:
- *   - A key that any operation of the transaction names.  Operations on a single key do not
- *     look at `run->hidden`.
- *   - A key in the result of an earlier append or pop.  The transaction may have created that
- *     key, and listings never skip a key that the transaction has written. */
+ * Two kinds of keys are really deleted, because later operations would still see them:
+ *   - Keys that an operation names.  Only scans call is_hidden, and lookups do not.
+ *   - Keys that the transaction has created.  is_hidden never hides those. */
 static enum err simulate_range_delete(const struct step *step)
 {
     struct program_run *run = step->run;
@@ -456,12 +455,14 @@ static enum err simulate_range_delete(const struct step *step)
         const struct kv_op *op = &step->command->ops[i];
         size_t size = i < run->next ? run->outcome.results[i].value.size : 0;
         struct kv_item item;
-        if (op->type != KV_SKIP && op->scope == SCOPE_KEY)
-            err = delete_if_covered(step, op->key);
-        if ((op->type == KV_APPEND || op->type == KV_POP) && size > 0)
+        bool names_a_key = op->type != KV_SKIP && op->scope == SCOPE_KEY;
+        if (names_a_key)
+            err = delete_if_in_range(step, op->key);
+        bool may_have_created_key = (op->type == KV_APPEND || op->type == KV_POP) && size > 0;
+        if (may_have_created_key)
             for (struct slice items = slice_of(run->values.bytes + at, size);
                  err == OK && kv_items_next(&items, &item);)
-                err = delete_if_covered(step, item.key);
+                err = delete_if_in_range(step, item.key);
         at += size;
     }
     return err;
@@ -514,20 +515,16 @@ static enum err get(const struct step *step, struct slice key, struct version *v
         return err;
     const struct kv_item item = version_item(key, version, true);
     kv_page_add(&step->run->values, &item);
-    return add_value(step, size);
+    return count_result_bytes(step, size);
 }
 
-/* The filter that mvcc_list calls for each key of a range get, an append or a pop.  Counts the key
- * toward the transaction's read limit.
- *
- * A transaction may first be rehearsed in a trial run, which is rolled back.  In a trial run, a
- * range delete leaves most of its keys in place.  This filter skips those keys, as if they had been
- * deleted. */
+/* A filter for mvcc_list that counts each key toward the transaction's read limit. */
 static enum err on_listed_key(const void *arg, struct slice key, struct version *version,
                               enum list_choice *choice)
 {
     const struct step *step = arg;
     const struct program_run *run = step->run;
+    /* Skip a key that is still stored only because its range delete was simulated. */
     if (is_hidden(step, key, version->row.at.revision))
         *choice = LIST_SKIP;
     /* When the page is full, the listing visits one more key to learn whether the range has more
@@ -540,9 +537,9 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
     return err == OK ? count_read(step, run->n_hidden + value_work) : err;
 }
 
-/* The filter for a list with a pattern or a delimiter.  Every examined key must count toward the
- * read limit, even a key that does not match the pattern.  So the pattern is tested here, because
- * mvcc_list would drop such keys without calling the filter. */
+/* The mvcc_list filter for a listing with a pattern or a delimiter.  It tests the pattern itself
+ * instead of leaving that to mvcc_list, so that keys that do not match also count toward the
+ * transaction's read limit. */
 static enum err on_searched_key(const void *arg, struct slice key, struct version *version,
                                 enum list_choice *choice)
 {
@@ -551,8 +548,8 @@ static enum err on_searched_key(const void *arg, struct slice key, struct versio
     if (step->pattern != NULL && !mvcc_matches(step->pattern, key, &match_work))
         *choice = LIST_SKIP;
     work_spend(step->work, match_work);
-    /* With a delimiter, each listed key costs extra: the list searches the key for the delimiter,
-     * and then seeks past the other keys in the same folder.  Count both here. */
+    /* With a delimiter such as "/", the keys "a/1" and "a/2" are listed as the one item "a/".  Each
+     * item costs a search for the delimiter, and a seek past the other keys with that prefix. */
     if (*choice == LIST_ADD && step->op->delimiter.size > 0)
         delimiter_work = delimiter_search_work(step->op->delimiter, key.size) + WORK_LOOKUP +
                          key_extra_work(key);
@@ -560,7 +557,8 @@ static enum err on_searched_key(const void *arg, struct slice key, struct versio
     return err == OK ? on_listed_key(arg, key, version, choice) : err;
 }
 
-/* Like list_filtered, for a list with a pattern or a delimiter. */
+/* Lists the keys of `query` into run->page, applying the pattern op->match and the delimiter
+ * op->delimiter.  Sets run->is_range_unfinished if the time budget runs out first. */
 static enum err list_searched(const struct step *step, struct list_query query)
 {
     const struct kv_op *op = step->op;
@@ -596,7 +594,7 @@ static enum err get_range(const struct step *step)
         return ERR_TOO_LARGE;
     step->result->more = run->page.more;
     kv_page_append(&run->values, kv_page_slice(&run->page.items));
-    return add_value(step, size);
+    return count_result_bytes(step, size);
 }
 
 /* ---- queues */
@@ -614,33 +612,32 @@ static enum err on_first_key(const void *arg, struct slice key, struct version *
     return err;
 }
 
-/* Returns the key that a filter such as on_first_key has put into `run->page`, or an empty slice if
- * the filter found no key. */
-static struct slice found_key(const struct program_run *run)
+/* Returns an empty slice if the page is empty. */
+static struct slice first_key_of_page(const struct program_run *run)
 {
     struct kv_item item = { 0 };
     kv_page_next(&run->page.items, &(size_t){ 0 }, &item);
     return item.key;
 }
 
-/* Creates `key` with the operation's value, and returns the key as an item in the result.  The key
- * must not exist.  The exception is a trial run, in which a range delete is only simulated
- * (is_hidden).  If that has left the key in place, it is really deleted first. */
-static enum err create(const struct step *step, struct slice key)
+/* Deletes `key` if it is still stored, although the transaction has deleted a range that contains
+ * it.  That happens in a trial run, a rehearsal that only simulates range deletes.  Call this
+ * before creating `key`, because mvcc_put can create only a key that is not stored. */
+static enum err delete_if_hidden(const struct step *step, struct slice key)
 {
-    struct program_run *run = step->run;
     struct version hidden;
-    enum err err = ERR_KEY_NOT_FOUND;
-    if (run->n_hidden > 0)
-        err = mvcc_find(&step->sm->mvcc, current_view(run), key, &hidden, step->work);
+    if (step->run->n_hidden == 0)
+        return OK;
+    enum err err = mvcc_find(&step->sm->mvcc, current_view(step->run), key, &hidden, step->work);
     if (err == OK)
         delete_key(step, key, &hidden);
-    if (err == OK || err == ERR_KEY_NOT_FOUND)
-        err = set(step, key, NULL, step->op->value);
-    if (err != OK)
-        return err;
-    /* set() has stored the new key's revision and version in step->result.  Clear them there,
-     * because an append or a pop reports them in the item that is added to run->values below. */
+    return err == ERR_KEY_NOT_FOUND ? OK : err;
+}
+
+/* Replaces the operation's result with a list that holds only the newly created `key`. */
+static enum err report_created_key(const struct step *step, struct slice key)
+{
+    struct program_run *run = step->run;
     *step->result = (struct kv_result){ .type = step->op->type };
     size_t before = run->values.size;
     kv_page_add(&run->values, &(struct kv_item){ .key = key,
@@ -648,13 +645,24 @@ static enum err create(const struct step *step, struct slice key)
                                                  .create_revision = run->revision + 1,
                                                  .version = 1,
                                                  .lease = step->op->lease });
-    return add_value(step, before);
+    return count_result_bytes(step, before);
 }
 
-/* Builds the key for a job that is appended to a queue, in `buf`.  The key consists of the queue's
- * prefix, `padding`, the transaction's revision, and the index of the operation.  The two numbers
- * make the key unique.  `padding` is normally empty, and serves to make the key sort after the
- * queue's last key (appended_key_after). */
+/* Creates `key` with the operation's value.  The caller has checked that the key is new. */
+static enum err create(const struct step *step, struct slice key)
+{
+    enum err err = delete_if_hidden(step, key);
+    if (err == OK)
+        err = set(step, key, NULL, step->op->value);
+    return err == OK ? report_created_key(step, key) : err;
+}
+
+/* Returns the key for a new queue item.  The key is stored in `buf`, and has this form:
+ *
+ *     <queue prefix><padding><transaction's revision>-<index of the operation>
+ *
+ * The two numbers make the key unique.  `padding`, such as "~", makes the key sort after a
+ * hand-named key such as "q/zebra".  It is empty if the key sorts last without it. */
 static struct slice appended_key(const struct step *step, struct slice padding, char *buf)
 {
     char *suffix = slice_copy(slice_copy(buf, step->op->key), padding);
@@ -663,46 +671,54 @@ static struct slice appended_key(const struct step *step, struct slice padding, 
     return slice_of(buf, (size_t)(suffix - buf) + APPEND_SUFFIX_SIZE);
 }
 
-/* Chooses a character with which to pad a new key, so that the key will sort after `name`.  There
- * are three choices, in ascending order: "~", the highest UTF-8 character, and the byte 0xff.
- * Returns the first one that is at least as high as the start of `name`.  Preferring the lower ones
- * keeps the new key ASCII, or valid UTF-8, if the queue's other keys are. */
-static struct slice padding_character(struct slice name)
+/* Returns the character to put in front of a new queue item's name, so that the item sorts after an
+ * existing item named `text`.  If `text` begins with that same character, one is not enough.
+ *
+ * The character is "~" if possible, which keeps the key ASCII.  The second choice is U+10FFFF,
+ * which keeps the key valid UTF-8.  The last resort is the byte 0xff. */
+static struct slice padding_character(struct slice text)
 {
     const struct slice tilde = slice_text("~"), last_of_utf8 = slice_text("\xf4\x8f\xbf\xbf");
-    if (slice_has_prefix(name, tilde) || slice_compare(name, tilde) < 0)
+    if (slice_has_prefix(text, tilde) || slice_compare(text, tilde) < 0)
         return tilde;
-    if (slice_has_prefix(name, last_of_utf8) || slice_compare(name, last_of_utf8) < 0)
+    if (slice_has_prefix(text, last_of_utf8) || slice_compare(text, last_of_utf8) < 0)
         return last_of_utf8;
     return slice_text("\xff");
 }
 
-/* Writes a key for a new job to `buf`.  The key sorts after `last`, the last key of the queue.
- *
- * To get past `last`, the key has padding between the queue's prefix and the revision: high
- * characters such as "~".  For example, "q/zebra" is followed by "q/~<revision>".  The function
- * first tries the same padding as `last` has, so that keys do not grow with each append.  If that
- * key does not sort after `last`, it adds one more padding character.
- *
- * Only the padding is copied from `last`, because the client may lack the permission to read that
- * key. */
+/* Returns the characters at the start of `text` that only serve to make a queue item sort last (see
+ * padding_character).  For "~~0042", that is "~~". */
+static struct slice leading_padding(struct slice text)
+{
+    size_t size = 0;
+    for (;;) {
+        const struct slice rest = slice_of((const char *)text.data + size, text.size - size);
+        const struct slice character = padding_character(rest);
+        if (!slice_has_prefix(rest, character))
+            return slice_of(text.data, size);
+        size += character.size;
+    }
+}
+
+/* Returns a key for a new queue item that sorts after `last`, the queue's highest key.  The key is
+ * stored in `buf`.  For example, "q/0042" would sort before "q/zebra", so it is padded to
+ * "q/~0042". */
 static struct slice appended_key_after(const struct step *step, struct slice last, char *buf)
 {
-    char padding[KEY_SIZE_MAX + PADDING_CHARACTER_MAX];
     const char *name = (const char *)last.data + step->op->key.size;
-    size_t name_size = last.size - step->op->key.size, size = 0;
-    struct slice next;
-    for (;; size += next.size) {
-        const struct slice rest = slice_of(name + size, name_size - size);
-        next = padding_character(rest);
-        slice_copy(padding + size, next);
-        if (!slice_has_prefix(rest, next))
-            break;
-    }
-    struct slice key = appended_key(step, slice_of(padding, size), buf);
+    size_t name_size = last.size - step->op->key.size;
+    /* Copy only the padding of `last`, not the rest of its name, because the client may lack
+     * permission to read `last`. */
+    const struct slice old_padding = leading_padding(slice_of(name, name_size));
+    struct slice key = appended_key(step, old_padding, buf);
     if (slice_compare(key, last) > 0)
         return key;
-    return appended_key(step, slice_of(padding, size + next.size), buf);
+
+    char longer_padding[KEY_SIZE_MAX + PADDING_CHARACTER_MAX];
+    const struct slice unpadded = slice_of(name + old_padding.size, name_size - old_padding.size);
+    const struct slice extra = padding_character(unpadded);
+    slice_copy(slice_copy(longer_padding, old_padding), extra);
+    return appended_key(step, slice_of(longer_padding, old_padding.size + extra.size), buf);
 }
 
 /* Runs a KV_APPEND, which creates a key that sorts after all other keys of a queue.
@@ -722,17 +738,17 @@ static enum err append(const struct step *step)
         err = list_filtered(step, later, on_first_key);
     if (err != OK || step->run->is_range_unfinished)
         return err;
-    struct slice last = found_key(step->run);
+    struct slice last = first_key_of_page(step->run);
     if (last.size > 0)
         key = appended_key_after(step, last, buf);
     return key.size <= KEY_SIZE_MAX ? create(step, key) : ERR_TOO_LARGE;
 }
 
-/* A pop can claim a job of a queue, by creating a key that marks the job as taken.  Writes that key
- * to `buf` and returns it.  Returns an empty slice if the key would be too long.
+/* Builds the name of the key that marks the queue item `job` as claimed by a worker.  Returns the
+ * name, which is stored in `buf`, or an empty slice if it would be too long.
  *
- * The key is op->to followed by the job's whole key, such as "taken/" + "jobs/mail/7".  With the
- * whole key, a pop on "jobs/" and a pop on "jobs/mail/" see the same claim for that job. */
+ * The name is op->to followed by the whole key `job`, such as "taken/" + "jobs/mail/7".  So pops
+ * from "jobs/" and from "jobs/mail/" agree on the name. */
 static struct slice claim_key(const struct kv_op *op, struct slice job,
                               unsigned char buf[KEY_SIZE_MAX])
 {
@@ -742,8 +758,8 @@ static struct slice claim_key(const struct kv_op *op, struct slice job,
     return slice_of(buf, op->to.size + job.size);
 }
 
-/* Sets *is_free to true if a pop can claim `job`.  A claim is a key that consists of op->to and the
- * job's key.  The job is free if that key does not exist yet, and would not exceed KEY_SIZE_MAX. */
+/* Sets *is_free to true if the queue item `job` can be claimed.  A worker claims an item by
+ * creating a marker key (claim_key), so the item is free if its marker does not exist. */
 static enum err check_claim(const struct step *step, struct slice job, bool *is_free)
 {
     unsigned char buf[KEY_SIZE_MAX];
@@ -751,7 +767,7 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
     struct version version;
     *is_free = false;
     if (claim.size == 0)
-        return OK;
+        return OK; /* The marker's name would be too long, so nobody can claim this item. */
     enum err err = count_read(step, WORK_LOOKUP + key_extra_work(claim));
     if (err == OK)
         err = mvcc_find(&step->sm->mvcc, current_view(step->run), claim, &version, step->work);
@@ -761,21 +777,18 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
     return OK;
 }
 
-/* A KV_POP takes a key (a job) from a queue, but with `dry_run` it only counts the jobs that it
- * could take.  This function counts one such job, and stops the scan once op->number jobs are
- * counted. */
+/* Counts one available item of a queue, for a KV_POP with `dry_run`.  Tells mvcc_list to stop once
+ * the count reaches op->number, the number of items that the client wants. */
 static void count_available_job(const struct step *step, enum list_choice *choice)
 {
     step->run->available_jobs++;
     *choice = step->run->available_jobs >= step->op->number ? LIST_STOP : LIST_SKIP;
-    /* Stop using the claim cache for this scan.  The scan may continue past this free job, and the
-     * cache would then record the job as claimed, along with the claimed jobs around it. */
+    /* The claim cache records unbroken runs of claimed jobs.  This job is free, but the scan may go
+     * on past it.  Stop recording, or the job would end up inside such a run. */
     step->run->uses_claim_cache = false;
 }
 
-/* A filter for mvcc_list that counts the jobs (the keys of a queue) for a KV_POP with `dry_run`.
- * It is used if the real pop would delete its job instead of marking it as claimed.  Such a pop can
- * take any job, so the filter does not look for claims. */
+/* A filter for mvcc_list that counts the jobs in a queue, and lists none. */
 static enum err on_job_to_count(const void *arg, struct slice job, struct version *version,
                                 enum list_choice *choice)
 {
@@ -837,24 +850,25 @@ static enum err take(const struct step *step, struct slice job)
         err = get(step, job, &version);
     if (err == OK && op->to.size == 0)
         delete_key(step, job, &version);
-    /* delete_key has counted the job in `deleted`.  Undo that, because a pop's result has only the
-     * job, and no count of deleted keys. */
+    /* delete_key increments this count, but the result of a KV_POP must not report deletions. */
     step->result->deleted = 0;
     return err == ERR_KEY_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-/* Returns true if this operation sees the latest state of the keys.  Only then may a pop use the
- * cache of claimed jobs, which describes that state.  The function returns false in two cases:
- *   - A trial run has simulated a range delete, so it ignores keys that still exist.
- *   - The transaction is read-only, and so runs outside the log at a fixed revision.  A later log
- *     entry has changed keys since, or may be changing them now. */
+/* Returns true if this operation sees exactly the keys that the tables hold now.  Only then may it
+ * use the claim cache (claim_cache.h), which describes those keys. */
 static bool sees_latest_keys(const struct step *step)
 {
     const struct statemachine *sm = step->sm;
-    if (step->run->n_hidden > 0)
+    bool has_simulated_deletes = step->run->n_hidden > 0;
+    if (has_simulated_deletes)
         return false;
-    bool is_applying = sm->run->revision != 0 || sm->mvcc.unfinished_changes > 0;
-    return step->run == sm->run || (step->run->revision == sm->mvcc.revision && !is_applying);
+    bool is_log_entry = step->run == sm->run;
+    if (is_log_entry)
+        return true;
+    bool reads_latest_revision = step->run->revision == sm->mvcc.revision;
+    bool is_entry_half_applied = sm->run->revision != 0 || sm->mvcc.unfinished_changes > 0;
+    return reads_latest_revision && !is_entry_half_applied;
 }
 
 /* Runs a KV_POP, which takes the first available job from a queue.
@@ -886,7 +900,7 @@ static enum err pop(const struct step *step)
     }
     if (err != OK || run->is_range_unfinished)
         return err;
-    struct slice job = found_key(run);
+    struct slice job = first_key_of_page(run);
     return job.size > 0 ? take(step, job) : OK;
 }
 
@@ -920,9 +934,7 @@ static enum err on_compared_key(const void *arg, struct slice key, struct versio
     return err;
 }
 
-/* A filter for mvcc_list that counts the keys of a range in run->range_keys, and lists none.  A
- * KV_GUARD operation only compares the count with op->number.  Its scan therefore ends as soon as
- * the count exceeds that number, because further keys cannot change the outcome. */
+/* A filter for mvcc_list that counts the keys of a range in run->range_keys, and lists none. */
 static enum err on_counted_key(const void *arg, struct slice key, struct version *version,
                                enum list_choice *choice)
 {
@@ -930,7 +942,8 @@ static enum err on_counted_key(const void *arg, struct slice key, struct version
     (void)version;
     step->run->range_keys++;
     bool exceeds_operand = (int64_t)step->run->range_keys > (int64_t)step->op->number;
-    *choice = step->op->type == KV_GUARD && exceeds_operand ? LIST_STOP : LIST_SKIP;
+    bool is_comparison_decided = step->op->type == KV_GUARD && exceeds_operand;
+    *choice = is_comparison_decided ? LIST_STOP : LIST_SKIP;
     return count_key(step, key);
 }
 
@@ -1042,8 +1055,8 @@ enum err operation_plan(const struct step *step)
     if (step->command->type == COMMAND_PROGRAM)
         return list_filtered(step, list_query_of(op), on_key_to_delete);
     const struct lease *lease = statemachine_lease(step->sm, step->command->lease.id);
-    /* Only leases that were created for a single key, by a put with a time to live, are not in
-     * memory. */
+    /* A key with a time to live has a lease of its own.  Such a lease is not kept in memory, so
+     * `lease` is NULL. */
     uint64_t n_keys = lease != NULL ? lease->n_keys : 1;
     enum err err = count_read(step, (1 + WORK_ITEM) * n_keys);
     return err == OK ? count_deletes(step, n_keys) : err;

@@ -89,9 +89,9 @@ static int make_path(const char *path)
 
 struct contents {
     bool lock, log, state, creating, old_state, incoming;
-    /* One name in the directory that Holdfast uses for its own files or folders, such as "log".
-     * Empty if there is none. */
-    char used[NAME_MAX + 1];
+    /* One of Holdfast's own file names, such as "log", that was found in the directory.  Empty if
+     * there is none. */
+    char reserved[NAME_MAX + 1];
     /* The name of one file in the directory that is not Holdfast's, or empty if there is none. */
     char other[NAME_MAX + 1];
 };
@@ -119,7 +119,7 @@ static int list_contents(const char *path, struct contents *out)
         else if (strcmp(name, INCOMING_DIRECTORY) == 0)
             out->incoming = true;
         if (directory_uses_name(name))
-            snprintf(out->used, sizeof out->used, "%s", name);
+            snprintf(out->reserved, sizeof out->reserved, "%s", name);
         else if (strcmp(name, ".") != 0 && strcmp(name, "..") != 0 && !marker_is_name(name) &&
                  /* The root of an otherwise empty file system has the folder lost+found. */
                  strcmp(name, "lost+found") != 0)
@@ -133,21 +133,21 @@ static int list_contents(const char *path, struct contents *out)
 /* Returns OK if the directory holds a node, or if a node can be created in it. */
 static enum err check_contents(const char *path, const struct contents *found, char *message)
 {
-    /* A snapshot's installation was interrupted after it renamed `state` to `state.old`, and before
-     * it renamed the snapshot to `state`. */
-    bool swapping = found->old_state && found->incoming;
-    if (found->log && (found->state || swapping) && files_has_environment(path, "log"))
+    /* Installing a snapshot renames `state` to `state.old`, and then the incoming snapshot to
+     * `state`.  After a crash between the two renames, `state` is missing but nothing is lost. */
+    bool is_between_renames = found->old_state && found->incoming;
+    if (found->log && (found->state || is_between_renames) && files_has_environment(path, "log"))
         return OK; /* The directory holds a node, and any additional files are harmless. */
     bool was_node = found->lock || files_has_environment(path, found->log ? "log" : "state");
     if (was_node && found->log != found->state && !found->creating)
         return storage_fail(message, ERR_CORRUPT,
                             "the data directory %.300s has lost its folder %s; " DAMAGE_ADVICE,
                             path, found->log ? "state" : "log");
-    if (!found->lock && found->used[0] != '\0')
+    if (!found->lock && found->reserved[0] != '\0')
         return storage_fail(message, ERR_FOREIGN,
                             "the directory %.200s is not Holdfast's, and the name \"%.60s\" is "
                             "taken in it; choose another --data-dir",
-                            path, found->log ? "log" : found->used);
+                            path, found->log ? "log" : found->reserved);
     return OK;
 }
 
@@ -185,9 +185,10 @@ static enum err open_existing(struct data_directory *dir, struct identity *ident
         return err;
     if (has_state && startup_check_state(dir->path, check, dir->damage)) {
         char file[ENV_PATH_MAX];
-        /* The state may be missing on purpose: a node that lacks disk space for a snapshot renames
-         * its state file to DISCARDED_FILE and exits.  Do not report that as damage.  Truncate the
-         * renamed file to free its space. */
+        /* The state is damaged or missing.  It may be missing on purpose: if the disk cannot hold
+         * both the state and an incoming snapshot, the node renames its state file to
+         * DISCARDED_FILE and exits.  In that case, free the file's space now, and tell the
+         * caller. */
         dir->discarded = files_join(file, dir->path, DISCARDED_FILE) == 0 &&
                          (truncate(file, 0) == 0 || access(file, F_OK) == 0);
         return create_empty_state(dir->path, identity, message);
@@ -221,8 +222,8 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     if (err != OK)
         return err;
-    /* No two data directories may have the same incarnation.  Clear the flag, so that a new
-     * incarnation is generated if `identity` is used to create another directory. */
+    /* No two directories may share an incarnation.  Clear the flag, so that a later call with the
+     * same `identity` draws a new one. */
     identity->incarnation_chosen = false;
     dir->created = true;
     return create_environments(path, &(struct creation){ .identity = identity }, message);
@@ -311,8 +312,6 @@ void data_directory_close(struct data_directory *dir)
     free(dir);
 }
 
-/* A stored term of 0 proves that the directory is unused.  A node always stores a higher term
- * before it stores an entry or a vote, or acknowledges anything as a witness. */
 enum err data_directory_clear_unused(const char *path, char *message)
 {
     struct meta_put term = { "term", "" };
@@ -320,6 +319,8 @@ enum err data_directory_clear_unused(const char *path, char *message)
     enum err err = directory_lock(path, &fd, message);
     if (err == OK)
         err = meta_read(path, "log", &term, 1, message);
+    /* A node stores a nonzero term before it votes or acknowledges any entry.  So a node whose term
+     * is 0 has promised nothing, and create_undo can safely remove its files. */
     if (err == OK)
         err = strcmp(term.text, "0") == 0 ? create_undo(path, message) : ERR_NOT_FOUND;
     if (fd >= 0)

@@ -153,15 +153,13 @@ static bool remove_world_access(int fd, const struct stat *file, const struct st
 /* ---- Checking who owns the components of the path */
 
 struct path_owners {
-    /* A root process accesses the data directory as the owner of this file.  Normally it is the
-     * last component of the path that exists.  But if the path contains a symbolic link that root
-     * does not own, it is the first such link.  So a user cannot plant a link that leads root to
-     * other users' files. */
+    /* The file whose owner a process switches to if it runs as root.  This is the first symbolic
+     * link in the path that root does not own.  Without such a link, it is the last component that
+     * exists. */
     struct stat owner;
-    /* These describe the first component of the path that an untrusted user owns in a
-     * world-writable directory.  For example, if another user has created /tmp/db in the path
-     * /tmp/db/n1, `untrusted_owner` is that user, and `untrusted_length` is 7, the length of
-     * "/tmp/db".  `untrusted_length` is 0 if there is no such component. */
+    /* The first component of the path that another user may have planted in a world-writable
+     * directory.  If the path is /tmp/db/n1 and another user owns /tmp/db, `untrusted_length` is
+     * strlen("/tmp/db"), and `untrusted_owner` is that user.  The length is 0 if there is none. */
     int untrusted_length;
     uid_t untrusted_owner;
 };
@@ -192,6 +190,9 @@ static struct path_owners find_owners(const char *path)
             found.untrusted_length = size;
             found.untrusted_owner = part.st_uid;
         }
+        /* A process started as root will switch to the user in `found.owner`.  At the first
+         * symbolic link that root does not own, choose the owner of the link, not of its target.
+         * Otherwise a user could plant a link to make us write to another user's files. */
         if (found.owner.st_uid == 0 && S_ISLNK(part.st_mode))
             found.owner = part;
         if (stat(prefix, &parent) != 0)

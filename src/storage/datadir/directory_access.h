@@ -12,9 +12,9 @@ bool directory_uses_name(const char *name);
  * so the group needs access to our files. */
 bool directory_is_group_volume(const char *path);
 
-/* Makes the data directory inaccessible to other users, and logs a warning if it was accessible.
- * Returns ERR_FOREIGN if this user may not write there, or if another user could have planted files
- * there. */
+/* Removes the permissions for "others" (chmod o-rwx) from the data directory, and logs a warning if
+ * it had any.  Returns ERR_FOREIGN if this process may not write to the directory, or if another
+ * user could have planted files in it. */
 MUST_CHECK enum err directory_protect(const char *path, char *message);
 
 /* Returns ERR_FOREIGN if a component of `path` belongs to another user and lies in a directory that

@@ -90,7 +90,8 @@ enum err directory_request_release(const char *path, unsigned wait_ms, char *mes
 {
     struct flock request = lock_on(BYTE_RELEASE);
     long pid;
-    /* The descriptor stays open, because the request must last as long as this process. */
+    /* The request is a lock on BYTE_RELEASE, and closing `fd` would drop that lock.  So `fd` is
+     * left open on purpose until this process exits. */
     int fd = files_open(path, "LOCK", O_RDWR | O_NOFOLLOW);
     if (fd < 0)
         return errno == ENOENT ? OK : storage_fail_code(message, errno, "lock", path);
@@ -110,16 +111,16 @@ enum err directory_request_release(const char *path, unsigned wait_ms, char *mes
 static bool has_release_request(int fd)
 {
     struct flock lock = lock_on(BYTE_RELEASE);
-    /* Ask whether a read lock could be placed, which finds only write locks.  So permission to read
-     * the file is not enough to pause the node. */
+    /* Only a write lock counts as a request, because any user who can read the file could take a
+     * read lock.  Probing with F_RDLCK finds only write locks. */
     lock.l_type = F_RDLCK;
     return fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
 }
 
-/* This function must not open LOCK a second time.  Closing any descriptor of that file would
- * release the POSIX lock that names this process as the holder. */
 bool directory_release_is_requested(const struct data_directory *directory)
 {
+    /* Reuse the open descriptor.  This process holds a traditional POSIX lock on BYTE_HOLDER, and
+     * would lose that lock by opening and closing the file again. */
     return has_release_request(directory->lock_fd);
 }
 

@@ -5,13 +5,13 @@
  * log is damaged, the state alone is enough.  If the state is damaged, the log alone is enough,
  * provided that it begins at entry 1.  A damaged file is renamed and kept, never deleted.
  *
- * The recovery writes a new log.  This log has the kept entries, a command that makes the revision
- * jump forward, and a configuration with only this node.  The node gets a new id, so nothing that
- * the old cluster recorded about it, such as its removal, still applies.
+ * The recovery writes a new log with the kept entries and two new ones.  The first raises the
+ * revision above all that the old cluster may have issued.  The second is a configuration with only
+ * this node.  The node gets a new id, so nothing that the old cluster recorded about it, such as
+ * its removal, still applies.
  *
- * The recovery takes effect when the new log's data file is renamed into place.  Before the rename,
- * the old cluster's id (the row `cluster`) is deleted from the state's `meta` table.  The state is
- * then valid with either log, so a crash at any point is safe. */
+ * The recovery takes effect when the new log's data file is renamed into place.  A crash at any
+ * point is safe. */
 #include <holdfast/directory_recover.h>
 
 #include "../crash_point.h"
@@ -78,7 +78,9 @@ struct plan {
      * they can still be used. */
     bool has_damaged_meta;
     bool unsupported; /* True if an entry of the old log needs a newer version of this program. */
-    uint64_t version; /* The old cluster's version, which the new cluster keeps. */
+    /* The feature level at which the old cluster ran (cluster_version.h).  The new cluster keeps
+     * it. */
+    uint64_t cluster_version;
 
     /* `txn` is the LMDB transaction that creates the new log.  `entries` is the new log's database
      * of entries, and `n_rows` counts the rows written so far. */
@@ -126,12 +128,8 @@ static bool log_names_a_format(const struct plan *plan)
     return meta_read(plan->path, "log", &row, 1, ignored) == OK && row.text[0] != '\0';
 }
 
-/* Checks the pages and the identity of the log, and notes any damage in `log_fault`.
- *
- * Call check_state first, because this function needs `state_fault`.  A log without the metadata
- * row `format` may be damaged, or may belong to another program.  An intact state proves that the
- * directory is Holdfast's, so the log then counts as damaged.  Without an intact state, the
- * function returns ERR_FOREIGN for such a log. */
+/* Checks the pages and the identity of the log, and describes any damage in `found->log_fault`.
+ * Call check_state first, because this function reads its result, `found->state_fault`. */
 static enum err check_log(struct plan *plan, char *message)
 {
     struct recovery *found = plan->found;
@@ -149,6 +147,8 @@ static enum err check_log(struct plan *plan, char *message)
         err = data_directory_identity(plan->path, &found->identity, message);
         plan->has_damaged_meta = err == ERR_CORRUPT;
     }
+    /* A log without a `format` row is either damaged or another program's file.  An intact state
+     * proves that the directory is Holdfast's, so the log must be damaged. */
     if (err == ERR_FOREIGN && !has_fault(found->state_fault) && !log_names_a_format(plan)) {
         SET_FAULT(found->log_fault, "does not name its format");
         return OK;
@@ -190,8 +190,8 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
     found->revision = verifier->info.revision;
     found->keys = verifier->info.keys;
     plan->state_origin = verifier->origin;
-    if (!text_read_number(slice_text(verifier->cluster_version), &plan->version))
-        plan->version = 0;
+    if (!text_read_number(slice_text(verifier->cluster_version), &plan->cluster_version))
+        plan->cluster_version = 0;
     if (!has_fault(found->log_fault)) {
         enum err err = identity_check_state(plan->path, &found->identity, message);
         if (err == ERR_CORRUPT)
@@ -210,20 +210,21 @@ static enum err read_state(struct plan *plan, const struct verifier *verifier, c
 }
 
 /* Called for each log entry, starting at the state's applied index.  Extends the range of entries
- * that the recovery keeps, which ends at `found->last`.  Returns false to stop the scan.
- *
- * The entry at the applied index only serves as a check.  If its term differs from the term in the
- * state, the log is an outdated copy whose entries a later leader has replaced (Raft paper, §5.3).
- * The recovery then keeps no entries. */
+ * that the recovery keeps, which ends at `found->last`.  Returns false to stop the scan. */
 static bool accept_entry(void *arg, const struct readonly_entry *entry)
 {
     struct plan *plan = arg;
     struct recovery *found = plan->found;
     const struct record *record = &entry->record;
     struct configuration configuration;
-    if (entry->index == found->applied && (entry->err != OK || record->term == found->applied_term))
+    /* If the log and the state disagree on the term of the applied entry, they come from different
+     * histories (Raft paper, §5.3).  None of the log's entries may then be kept. */
+    bool is_applied = entry->index == found->applied;
+    bool contradicts_state = is_applied && entry->err == OK && record->term != found->applied_term;
+    if (is_applied && !contradicts_state)
         return true;
-    if (entry->err != OK || entry->index != found->last + 1 || record->term < found->last_term) {
+    if (contradicts_state || entry->err != OK || entry->index != found->last + 1 ||
+        record->term < found->last_term) {
         SET_FAULT(found->log_fault, "has no usable entry %" PRIu64, found->last + 1);
         return false;
     }
@@ -232,7 +233,7 @@ static bool accept_entry(void *arg, const struct readonly_entry *entry)
                        : ERR_NOT_FOUND;
     plan->unsupported = err == ERR_FOREIGN;
     if (err == OK)
-        plan->version = configuration.members.version;
+        plan->cluster_version = configuration.members.version;
     found->last = entry->index;
     found->last_term = record->term;
     found->last_ms = record->time_ms;
@@ -331,13 +332,13 @@ static enum err check_cluster(const struct plan *plan, char *message)
 
 /* ---- Writing the new log */
 
-/* Returns the id of the old cluster, which this recovery replaces.  The directory may come from an
- * earlier recovery whose new cluster was never started (`raft_addr` is still empty).  The result is
- * then the id of the cluster that the earlier recovery replaced. */
+/* Returns the id of the cluster that this recovery replaces. */
 static uint64_t old_cluster(const struct identity *old)
 {
-    return old->raft_addr[0] == '\0' && old->recovered_from != 0 ? old->recovered_from
-                                                                 : old->cluster;
+    /* A recovery leaves `raft_addr` empty until the node starts.  If the node never started after
+     * an earlier recovery, this recovery replaces the same cluster as that one did. */
+    bool is_unstarted_recovery = old->raft_addr[0] == '\0' && old->recovered_from != 0;
+    return is_unstarted_recovery ? old->recovered_from : old->cluster;
 }
 
 /* Chooses the ids of the new cluster and the node.  The identity's `raft_addr` is left empty, and
@@ -372,7 +373,7 @@ static struct blob *encode_configuration(const struct plan *plan)
 {
     const struct identity *identity = &plan->identity;
     struct configuration alone = { .members.n = 1 };
-    alone.members.version = (uint16_t)max_u64(plan->version, CLUSTER_VERSION_FIRST);
+    alone.members.version = (uint16_t)max_u64(plan->cluster_version, CLUSTER_VERSION_FIRST);
     alone.members.at[0] = (struct raft_member){
         .id = identity->id, .incarnation = raft_incarnation_of(identity->incarnation), .voter = true
     };
@@ -400,10 +401,10 @@ static void append(struct plan *plan, struct slice record)
 {
     struct log_entry entry = { .record = record };
     const struct log_job job = { .first = next_index(plan), .n = 1, .entries = &entry };
-    /* next_index assumes that `n_rows` counts entries, but log_rows_append counts LMDB values in
-     * it.  To keep the two equal, append one entry at a time, and pass `false` so that it is not
-     * split. */
-    log_rows_append(plan->txn, plan->entries, &plan->n_rows, &job, false);
+    /* log_rows_append counts the rows that it writes in `n_rows`, and next_index takes that count
+     * as the number of entries.  So a large entry must not be split into several rows. */
+    const bool split_into_pages = false;
+    log_rows_append(plan->txn, plan->entries, &plan->n_rows, &job, split_into_pages);
 }
 
 static bool copy_entry(void *arg, const struct readonly_entry *entry)
@@ -513,8 +514,9 @@ static enum err replace_state(const struct plan *plan, char *message)
     enum err err = create_empty_state(plan->path, &plan->identity, message);
     if (err != OK)
         return err;
-    /* Move the old state folders aside.  That includes `state.old`, which the next start would
-     * otherwise delete. */
+    /* A recovery never deletes data.  So also keep the previous state that an interrupted snapshot
+     * installation may have left in OLD_STATE_DIRECTORY.  The next start would delete that
+     * folder. */
     preserve_damaged_state(&code, plan, OLD_STATE_DIRECTORY);
     preserve_damaged_state(&code, plan, STATE_DIRECTORY);
     files_move(&code, plan->path, EMPTY_STATE_DIRECTORY, STATE_DIRECTORY);
@@ -522,13 +524,7 @@ static enum err replace_state(const struct plan *plan, char *message)
     return code == 0 ? OK : storage_fail_code(message, code, "replace the state in", plan->path);
 }
 
-/* Deletes `row` from the state's `meta` table.
- *
- * The same transaction stores the id of the cluster that first created the data (the origin).
- * Until the first restore or recovery, only the row "cluster" has that id, and it may be the row
- * that is deleted.  The origin is the same before and after the recovery, so storing it is harmless
- * even if the recovery then crashes. */
-static enum err delete_state_row(const struct plan *plan, const char *row, char *message)
+static enum err delete_state_meta_row(const struct plan *plan, const char *row, char *message)
 {
     char full[ENV_PATH_MAX];
     struct meta_put origin;
@@ -542,6 +538,8 @@ static enum err delete_state_row(const struct plan *plan, const char *row, char 
     lmdb_txn_begin(&txn, env);
     MDB_dbi meta = lmdb_txn_database(&txn, "meta", 0);
     lmdb_txn_delete(&txn, meta, slice_text(row));
+    /* `row` may be "cluster", the row with the cluster's id.  The state must still record which
+     * cluster its data came from, so write the separate row `origin`. */
     lmdb_txn_put_meta(&txn, meta, &origin);
     int code = lmdb_txn_commit(&txn);
     lmdb_env_close(env);
@@ -562,8 +560,10 @@ static enum err write_recovery(struct plan *plan, char *message)
     enum err err = ensure_folder(plan->path, "log", message);
     if (err == OK)
         err = create_log(plan->path, NEW_LOG_DIRECTORY, &creation, message);
+    /* Delete the state's cluster id before replacing the log.  Otherwise a crash could leave the
+     * old id in the state and the new id in the log, and the node would refuse to start. */
     if (err == OK && !has_fault(found->state_fault))
-        err = delete_state_row(plan, "cluster", message);
+        err = delete_state_meta_row(plan, "cluster", message);
     if (err == OK)
         err = replace_log(plan, message);
     if (err == OK && has_fault(found->state_fault))
@@ -572,7 +572,7 @@ static enum err write_recovery(struct plan *plan, char *message)
      * row only after replace_log has committed the recovery.  If we deleted it earlier and then
      * crashed, the node could rejoin the old cluster with wrong data and without the mark. */
     if (err == OK && found->diverged)
-        err = delete_state_row(plan, "divergence", message);
+        err = delete_state_meta_row(plan, "divergence", message);
     return err;
 }
 

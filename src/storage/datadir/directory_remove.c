@@ -1,5 +1,4 @@
-/* directory_remove.c - deletes a directory with all its contents: a data directory, after
- * renaming it, or a temporary directory. */
+/* directory_remove.c - deletes a data directory or a temporary directory, with all its contents. */
 #include <holdfast/directory_remove.h>
 
 #include "../files.h"
@@ -26,7 +25,8 @@ static int remove_entry(const char *path, const struct stat *status, int kind, s
 static int remove_entry_paced(const char *path, const struct stat *status, int kind,
                               struct FTW *walk)
 {
-    /* While the file is open, unlinking it frees no blocks, so files_close_paced can pace that. */
+    /* Freeing a huge file at once would stall every fsync on the file system.  So hold the file
+     * open across remove(), and let files_close_paced free its blocks gradually. */
     bool is_file = kind == FTW_F && S_ISREG(status->st_mode);
     int fd = is_file ? open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW) : -1;
     int code = remove_entry(path, status, kind, walk);
@@ -68,6 +68,7 @@ enum err data_directory_remove(const char *path, char *message)
     err = directory_lock(path, &lock, message);
     if (err != OK)
         return err;
+    /* Rename first, so that a crash cannot leave a half-deleted directory at `path`. */
     if (rename(path, doomed) != 0)
         code = errno;
     close(lock);

@@ -1,10 +1,8 @@
-/* set_aside_entries.c - saves a copy of the log entries that installing a snapshot will erase, in
- * case the snapshot does not include them.
+/* set_aside_entries.c - saves a copy of the log entries that a snapshot installation is about to
+ * erase.  The copy is a precaution, because the snapshot may lack the changes of those entries.
  *
  * The copy is a new log, in a folder that is laid out like a data directory.  So `holdfast inspect`
- * and `holdfast recover` work on it.  No node may ever start on that folder, because the copy has
- * this node's identity but not its Raft vote.  To prevent a start, the copy's `meta` table gets the
- * row `removed`. */
+ * and `holdfast recover` work on it. */
 #include "set_aside_entries.h"
 #include "../files.h"
 #include "../lmdb/lmdb_env.h"
@@ -61,6 +59,8 @@ static void copy_entries(void *arg, struct lmdb_txn *txn, MDB_dbi entries, MDB_d
 
     struct meta_put rows[VOTE_ROWS + 1];
     meta_of_vote(copy->last.term, 0, rows);
+    /* No node may ever start on the copy, which has this node's identity but not its Raft vote.  A
+     * node refuses to start if it finds the row `removed`. */
     meta_put_text(&rows[VOTE_ROWS], "removed", "this data was set aside for a snapshot");
     for (unsigned i = 0; i < VOTE_ROWS + 1; i++)
         lmdb_txn_put_meta(txn, meta, &rows[i]);

@@ -51,13 +51,13 @@ bool data_directory_request_check(const char *path)
     int directory = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0)
         return false;
-    /* Do not fsync the new file, because the disk may hang.  If a power failure loses the file, the
-     * node will simply find the damage again. */
+    /* CHECK_FILE makes the next start look for damage.  Do not fsync it, because the disk may hang.
+     * If a power failure loses the file, the node will run into any damage again later. */
     int fd = openat(directory, CHECK_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
                     files_mode(0600));
-    /* On a full disk, creating CHECK_FILE may fail.  Report success anyway if DISCARDED_FILE
-     * exists.  That file means that the node has deleted its state to make space for a snapshot, so
-     * the next start needs no check to know that the state is unusable. */
+    /* Creating CHECK_FILE can fail on a full disk.  That does no harm if the node has renamed its
+     * state file to DISCARDED_FILE, to make room for a snapshot.  The next start notices the
+     * missing state file anyway, so report success. */
     bool is_discarded = faccessat(directory, DISCARDED_FILE, F_OK, 0) == 0;
     close(directory);
     return (fd >= 0 && close(fd) == 0) || is_discarded;

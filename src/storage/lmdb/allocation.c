@@ -1,16 +1,15 @@
 /* allocation.c - chooses how a store reserves disk blocks, and passes each call on to the chosen
- * module.  in_place.c is for ordinary file systems, and copy_on_write.c is for those that copy on
- * write.
+ * module: in_place.c for ordinary file systems, or copy_on_write.c for copy-on-write ones.
  *
- * The choice cannot be made from the file system's type, because a snapshot or a reflink copy can
- * make XFS copy on write at any moment.  So a store starts with in_place.c, and switches to
- * copy_on_write.c as soon as it sees one of these signs:
+ * The file system's type does not tell which is needed.  For example, XFS behaves as a
+ * copy-on-write file system once someone makes a reflink copy of the file.  So a store starts with
+ * in_place.c, and switches to copy_on_write.c at any of these signs:
  *
- *   - The first blocks of its file are shared with another file, or a commit has moved them.
- *   - fallocate succeeds without taking blocks.
+ *   - The data file shares its first blocks with another file.
+ *   - Overwriting those blocks has changed their physical location on the disk.
+ *   - fallocate succeeds without allocating any blocks.
  *   - A write to allocated blocks fails for lack of space.
- *   - The filler file in which copy_on_write.c reserves blocks (the ballast) exists.  That means
- *     that an earlier run has seen one of the other signs. */
+ *   - An earlier run has switched, and left behind the filler file of copy_on_write.c. */
 #include "allocation.h"
 
 #include "../disk_size.h"
@@ -179,8 +178,7 @@ void allocation_request(struct allocation *allocation, uint64_t bytes)
 }
 
 /* Allocates the disk blocks that the event loop asked for with allocation_request.  Returns false
- * if the file system refuses.  Unlike a commit, this function does not check that
- * DISK_RESERVE_BYTES stay free, because the event loop has allowed for that in `bytes`. */
+ * if the file system refuses. */
 static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t bytes)
 {
     uint64_t tail_reserve = allocation_step_bytes(allocation, env);
@@ -188,7 +186,10 @@ static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t 
         return copy_on_write_grow(&allocation->copy_on_write, env,
                                   allocation->requested_spare_bytes + tail_reserve);
     uint64_t end = MIN(bytes, lmdb_map_bytes(env) - tail_reserve) + tail_reserve;
-    return allocation_grow(allocation, env, end, 0) >= end;
+    /* The event loop chose `bytes` so that some disk space stays free.  No further margin is needed
+     * here. */
+    uint64_t extra_margin_bytes = 0;
+    return allocation_grow(allocation, env, end, extra_margin_bytes) >= end;
 }
 
 void allocation_maintain(struct allocation *allocation, MDB_env *env)
@@ -196,9 +197,9 @@ void allocation_maintain(struct allocation *allocation, MDB_env *env)
     uint64_t bytes = atomic_exchange(&allocation->requested_bytes, 0);
     if (!allocation->copies_on_write && in_place_is_ineffective(&allocation->in_place, env))
         switch_to_copy_on_write(allocation, env);
-    /* An idle store makes no commits, so run the checks that follow a commit here as well.  They
-     * notice if a file system snapshot now shares the data file's blocks, so that overwrites need
-     * new blocks.  They also regrow the ballast (the file that reserves disk space). */
+    /* Even an idle store must notice when its file becomes copy-on-write, for example through a
+     * file system snapshot.  It must also refill its reserve of disk blocks.  Both normally happen
+     * after a commit, so report an empty commit. */
     allocation_on_commit(allocation, env, 0, 0);
     if (bytes > 0 && !serve_request(allocation, env, bytes))
         allocation->refused_until_ms = clock_monotonic_ms() + REFUSED_MS;

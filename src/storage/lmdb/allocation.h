@@ -43,8 +43,8 @@ struct allocation {
      * place, so a change of this number reveals a copy-on-write file system. */
     uint64_t meta_location;
 
-    /* The size, in bytes, to which the event loop wants store_space.allocated_bytes to grow.  0 if
-     * no request is waiting. */
+    /* How many bytes of disk space the event loop wants the store to have allocated in total, used
+     * or not.  The writer thread resets it to 0 when it takes up the request. */
     atomic_uint_fast64_t requested_bytes;
     /* `requested_bytes` minus the size of the pages in use.  On a copy-on-write file system, the
      * store reserves this many bytes in a filler file (ballast.h). */
@@ -58,16 +58,17 @@ struct allocation {
 
 /* ---- Call these only on the store's writer thread. */
 
-/* Chooses how to reserve disk blocks for a newly opened file (in_place.h or copy_on_write.h), and
- * finds out which blocks the store already has. */
+/* Call for a newly opened data file.  Checks whether the file system is copy-on-write, and measures
+ * how much disk space is already reserved for the store. */
 void allocation_start(struct allocation *allocation, MDB_env *env);
 /* Empties the ballast (a separate file that reserves disk space), if the store has one.  Call this
  * when the data file is about to be replaced. */
 void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
 
-/* Returns the amount by which the file grows at a time.  The store also reserves this many bytes
- * for transactions that free space.  That reserve is not included in the space that the store
- * reports to the node. */
+/* Returns the size of one step by which the file grows.
+ *
+ * The store also keeps one step in reserve, and does not report it to the node.  LMDB needs new
+ * pages even to delete rows, so without that reserve a full store could never free space. */
 uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env);
 
 /* Tries to allocate disk blocks for the first `bytes` of the data file, leaving at least
@@ -76,10 +77,11 @@ uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env
  * LMDB's map. */
 uint64_t allocation_grow(struct allocation *allocation, MDB_env *env, uint64_t bytes,
                          uint64_t disk_left_bytes);
-/* Extends the file's length to at least `bytes`, but not beyond the disk space that is allocated
- * for it.  The length grows in large steps, because an fdatasync is slower when the length has
- * changed.  Returns an errno if ftruncate fails and the file is shorter than `bytes`, and otherwise
- * 0. */
+/* Makes the file at least `bytes` long.  `bytes` must not exceed the offset that allocation_grow
+ * has returned.  Returns 0 or an errno.
+ *
+ * The file grows in large steps, because every change of its length slows down the next
+ * fdatasync. */
 int allocation_lengthen(const struct allocation *allocation, MDB_env *env, uint64_t bytes);
 
 /* Call before writing pages with a total size of `bytes`.  Returns false if the write needs more
@@ -90,7 +92,12 @@ void allocation_end_write(void);
 
 /* ---- Call these only on the store's writer thread, and never during a write transaction. */
 
-/* Call after a commit that added `grown_bytes` to the pages in use, and freed `freed_bytes`. */
+/* Call after each commit.  Detects a copy-on-write file system by checking whether LMDB's meta
+ * pages have moved on the disk, or share their blocks with another file.  On such a file system,
+ * adjusts the reserved disk space.
+ *
+ * `grown_bytes` is how much the commit increased the total size of the pages in use.  `freed_bytes`
+ * is the size of the pages that it freed. */
 void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
                           uint64_t freed_bytes);
 /* Call when a write of `bytes` has found no disk space.  A copy-on-write file system needs new

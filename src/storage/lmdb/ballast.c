@@ -127,7 +127,10 @@ uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
 {
     uint64_t before = ballast_bytes(path);
     uint64_t target = bytes / piece_bytes * piece_bytes;
-    while (lmdb_is_disk_full(shorten(path, target)) && remove_and_sync(path)) {
+    while (lmdb_is_disk_full(shorten(path, target))) {
+        /* The disk is too full even to truncate the file.  Remove it, and create a smaller one. */
+        if (!remove_and_sync(path))
+            break;
         int code = ballast_create(path);
         uint64_t made = 0;
         while (code == 0 && made < target) {
@@ -135,9 +138,9 @@ uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
             if (code == 0)
                 made += piece_bytes;
         }
-        /* If the rebuild failed, it may have filled the disk again, although the caller wants free
-         * space.  So aim for one piece less than what fitted.  The next iteration shrinks the file
-         * to that size. */
+        /* The new file has filled the disk after `made` bytes, short of `target`.  Go around again,
+         * and shrink the file to one piece less than `made`, so that the disk has some free
+         * space. */
         if (code != 0)
             target = saturating_sub(made, piece_bytes);
         if (made == 0)

@@ -1,24 +1,20 @@
-/* committer.c - commits an LMDB transaction only if the disk has the blocks for it.
+/* committer.c - commits an LMDB transaction only if the disk has space for it.
  *
- * The committer measures the finished transaction, allocates its blocks, and limits LMDB to those
- * blocks during the commit.  LMDB finds a place for every page before it writes the first one.  So
- * a lack of space shows up as MDB_MAP_FULL before anything is written, and the transaction can be
- * retried later.
+ * Before a commit, the committer preallocates disk space for the file with fallocate.  It then
+ * forbids LMDB to use any page beyond that space.  LMDB finds a place for every page before it
+ * writes the first one.  So a lack of space shows up as MDB_MAP_FULL before anything is written,
+ * and the transaction can be retried later.
  *
  * On a copy-on-write file system, a commit can still run out of space, at two points:
  *   - While it writes the data pages.  Only free pages have been touched by then, so the
  *     transaction can be retried.
  *   - In the fdatasync or the meta page write that follow.  The process must then end.
  *
- * LMDB returns the same error in both cases.  To tell them apart, the committer checks whether LMDB
- * has called fdatasync yet.
- *
  * A large delete has a further problem.  LMDB records all pages that one commit frees in a single
  * row of its free list.  For more than about 500 pages, that row needs adjacent free pages, which a
  * full file may lack.  As a last resort, the committer commits the transaction without that row.
  * Several small commits then add the freed pages to the free list.  Until then, these pages are
- * called *unlisted*.  If the process crashes in between, the next start finds the unlisted pages by
- * checking the whole file. */
+ * called *unlisted*.  After a crash, the next start finds them by checking the whole file. */
 #include "committer.h"
 
 #include "../lmdb_internals/lmdb_numbers.h"
@@ -135,10 +131,27 @@ static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struc
     return !effect->was_refused;
 }
 
-/* Commits `txn`, or marks it as failed if the file cannot get the disk blocks that it needs.
- *
- * Some blocks are reserved for transactions that free space.  `used` is either MAY_USE_RESERVE, or
- * the total size of the pages in use after `txn`. */
+/* Extends the file to the offset `end` before a commit, where that is necessary or saves time.
+ * Returns an errno if a necessary extension fails, and otherwise 0. */
+static int lengthen_before_commit(struct committer *committer, uint64_t end, bool grows,
+                                  bool bypasses_free_list)
+{
+    if (bypasses_free_list) {
+        /* LMDB does not write free pages, so it may leave the file shorter than `end`.  The next
+         * start accepts a short file only if the missing pages are in the free list.  Here they may
+         * not be, so the file must have its full length. */
+        return allocation_lengthen(&committer->allocation, committer->env, end);
+    }
+    /* One large extension is faster than LMDB's many small ones.  An error can be ignored, because
+     * LMDB's writes then extend the file. */
+    if (grows)
+        allocation_lengthen(&committer->allocation, committer->env, end);
+    return 0;
+}
+
+/* Commits `txn`, or marks it as failed if there is not enough space.  `used` is the size in bytes
+ * of all pages that are in use after the changes of `txn`.  For a transaction that frees space, it
+ * is the special value MAY_USE_RESERVE instead. */
 static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn, uint64_t used,
                               enum attempt attempt, struct effect *effect)
 {
@@ -147,20 +160,18 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     mdb_env_info(env, &info);
     uint64_t page = lmdb_page_bytes(env);
     uint64_t end = lmdb_private_end_page(txn->txn) * page;
+    /* The last `reserve` bytes of the allocated space are kept for transactions that free space. */
     uint64_t reserve = allocation_step_bytes(&committer->allocation, env);
     uint64_t wanted = end + free_list_bytes(txn->txn) + reserve;
     uint64_t disk_left_bytes = attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0;
     uint64_t allocated = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);
     bool grows = end > (info.me_last_pgno + 1) * page;
-    /* The file has disk blocks up to the offset `allocated`.  The last `reserve` bytes of those are
-     * kept for transactions that free space, and any other transaction must stay out of them.
-     *
-     * If the transaction grows the file, check the file's new end.  If it only reuses free pages,
-     * check the size of the pages in use instead, because an earlier delete may already have moved
-     * the file's end into the reserve. */
+    /* The file never shrinks, so an earlier transaction may have left `end` inside the reserve.
+     * That must not block a transaction that only reuses free pages, so judge such a transaction by
+     * `used`. */
     uint64_t occupied = grows ? end : used;
-    bool may_use_reserve = used == MAY_USE_RESERVE;
     bool uses_reserve = occupied + reserve > allocated;
+    bool may_use_reserve = used == MAY_USE_RESERVE;
     if (end > allocated || (uses_reserve && !may_use_reserve)) {
         lmdb_txn_fail(txn, MDB_MAP_FULL);
         return;
@@ -168,24 +179,15 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     *effect = measure(committer, txn->txn);
     if (!begin_write(committer, txn, effect))
         return;
-    /* Extend the file before the commit.  If the transaction needs more pages, this is only an
-     * optimization, and may fail: fdatasync is slower after the length has changed, so one large
-     * step is better than many small ones.
-     *
-     * For ATTEMPT_FREE_LATER it must succeed.  LMDB never writes a page that one transaction has
-     * added and freed again, so the file could end before that page.  lmdb_check_length accepts
-     * such a missing page only if it is in the free list, and this attempt keeps freed pages out of
-     * that list. */
-    int lengthen_error = 0;
-    if (grows || attempt == ATTEMPT_FREE_LATER)
-        lengthen_error = allocation_lengthen(&committer->allocation, env, end);
-    if (lengthen_error != 0 && attempt == ATTEMPT_FREE_LATER) {
+    bool bypasses_free_list = attempt == ATTEMPT_FREE_LATER;
+    int lengthen_error = lengthen_before_commit(committer, end, grows, bypasses_free_list);
+    if (lengthen_error != 0) {
         lmdb_txn_fail(txn, lengthen_error);
         allocation_end_write();
         return;
     }
     size_t unlisted_before = committer->n_unlisted;
-    if (attempt == ATTEMPT_FREE_LATER)
+    if (bypasses_free_list)
         withhold_freed_pages(committer, txn->txn);
     size_t map_pages = lmdb_private_limit_pages(env, allocated / page);
     uint64_t began_us = clock_monotonic_us();
@@ -197,17 +199,16 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
 }
 
 /* Returns true if LMDB has certainly not called fdatasync since paced_flush_count returned
- * `count_before`.
- *
- * paced_flush_count counts the calls that go through our own wrapper of fdatasync.  If the count is
- * still 0, either LMDB has made no call, or its calls bypass the wrapper.  To tell which, this
- * function forces a sync, and checks that the count goes up. */
+ * `count_before`.  paced_flush_count counts the calls that go through our wrapper of fdatasync. */
 static bool no_fdatasync_has_begun(MDB_env *env, uint64_t count_before)
 {
     if (paced_flush_count() != count_before)
         return false;
-    if (count_before > 0)
+    bool lmdb_uses_wrapper = count_before > 0;
+    if (lmdb_uses_wrapper)
         return true;
+    /* The wrapper has never been called, so LMDB might be bypassing it.  Force a sync as a test.
+     * If the wrapper counts this call, it would have counted earlier ones too. */
     return mdb_env_sync(env, 1) == 0 && paced_flush_count() > 0;
 }
 
@@ -246,14 +247,14 @@ static struct lmdb_txn try_once(struct committer *committer, enum attempt attemp
 }
 
 /* Tries to commit a transaction.  If the disk is full, frees some of the blocks that the store
- * holds in reserve, and tries again.
- *
- * A transaction can run out of space at three points: when it begins, before its pages are written,
- * and while they are written.  A retry may get past one point and fail at the next, so there are up
- * to three retries. */
+ * holds in reserve, and tries again. */
 static struct lmdb_txn try_commit(struct committer *committer, enum attempt attempt,
                                   committer_build_fn *build, void *arg)
 {
+    /* One retry for each step that can run out of space:
+     *   1. beginning the transaction;
+     *   2. reserving disk space for its pages;
+     *   3. writing those pages. */
     enum { RETRIES_MAX = 3 };
     struct allocation *allocation = &committer->allocation;
     struct effect effect;
@@ -316,8 +317,8 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
 {
     struct lmdb_txn txn = { .code = MDB_MAP_FULL };
     committer->commit_us = 0;
-    /* If the last call found no space (`blocked`), this call normally retries the same write.  The
-     * milder remedies in enum attempt have already failed for it, so skip them. */
+    /* If `blocked` is set, the previous write found no space, and this is normally a retry of it.
+     * Skip the attempts before ATTEMPT_ALL_SPACE, which have already failed. */
     enum attempt attempt = committer->blocked ? ATTEMPT_ALL_SPACE : first;
     for (; txn.code != 0 && attempt < ATTEMPT_ALL_SPACE; attempt++)
         txn = try_commit(committer, attempt, build, arg);
@@ -325,10 +326,10 @@ bool committer_write(struct committer *committer, enum attempt first, committer_
         committer_release_pages(committer);
         txn = try_commit(committer, ATTEMPT_ALL_SPACE, build, arg);
     }
-    /* If the changes themselves fitted and only the commit failed, there was no space for LMDB's
-     * list of the pages that the transaction freed.  Retry, and leave it to later commits to add
-     * those pages to the free list. */
-    if (txn.code == MDB_MAP_FULL && txn.committing)
+    /* mdb_txn_commit needs extra pages to record the freed pages in LMDB's free list.  If it found
+     * no room for them, retry and leave that recording to later commits. */
+    bool free_list_did_not_fit = txn.code == MDB_MAP_FULL && txn.committing;
+    if (free_list_did_not_fit)
         txn = try_commit(committer, ATTEMPT_FREE_LATER, build, arg);
     if (txn.code == 0)
         committer->can_reuse_freed = false;

@@ -14,18 +14,19 @@
 #include <stdint.h>
 
 /* If an LMDB transaction fails for lack of space, the store builds it again and retries.  Each
- * retry adds the next of these remedies. */
+ * attempt below does more to find space than the one before. */
 enum attempt {
     ATTEMPT_FIRST,
-    /* The store cuts large rows into parts of at most one page.  LMDB needs consecutive free pages
-     * for a larger row, and the file may have only scattered ones. */
+    /* From this attempt on, the store cuts large rows into parts of at most one page.  A larger row
+     * needs consecutive free pages, and the file may have only scattered ones. */
     ATTEMPT_SINGLE_PAGES,
-    /* The committer first makes the pages that the previous commit freed reusable.  The file may
-     * also grow into the 16 MiB of disk space that are otherwise left free (DISK_RESERVE_BYTES). */
+    /* The committer first makes an empty commit, which lets LMDB reuse recently freed pages.  The
+     * file may also grow into the last 16 MiB of the disk (DISK_RESERVE_BYTES), which are otherwise
+     * left free. */
     ATTEMPT_ALL_SPACE,
-    /* The commit does not add the pages that it frees to LMDB's free list.  LMDB would store all
-     * their numbers in one large row, which needs adjacent free pages.  Later commits add those
-     * pages instead, a few hundred at a time. */
+    /* The commit leaves the pages that it frees out of LMDB's free list.  Listing them all at once
+     * would take one large row, and the file may lack adjacent free pages for that row.  Later
+     * commits list them, a few hundred at a time. */
     ATTEMPT_FREE_LATER,
 };
 
@@ -38,8 +39,8 @@ struct committer {
     atomic_bool blocked;
     uint64_t commit_us;  /* The time that the last committer_write spent in LMDB's commits. */
     uint64_t used_bytes; /* The size of the pages in use after the last commit. */
-    /* LMDB reuses the pages that a commit frees only after one more commit.  True if
-     * committer_release_pages has made that extra commit since the last write. */
+    /* True if LMDB can already reuse the pages that the last committer_write freed.  That takes one
+     * further commit, which committer_release_pages makes. */
     bool can_reuse_freed;
     size_t *unlisted; /* The numbers of the free pages that are not yet in LMDB's free list. */
     size_t n_unlisted;
@@ -65,8 +66,8 @@ void committer_attach(struct committer *committer, const char *name, MDB_env *en
                       uint64_t used_bytes);
 void committer_fini(struct committer *committer);
 
-/* Builds a transaction with `build` and commits it.  If space is lacking, the function builds the
- * transaction again with further remedies (enum attempt).  `first` is the attempt to begin with.
+/* Builds a transaction with `build` and commits it.  If the transaction does not fit, retries with
+ * ever stronger measures to find space (enum attempt).  `first` is the measure to begin with.
  *
  * Returns true once the transaction is durable.  Returns false, with nothing changed, if there is
  * no space for it now.  Any other failure ends the process. */

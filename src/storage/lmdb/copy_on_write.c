@@ -29,8 +29,8 @@
 #include <unistd.h>
 
 enum {
-    /* On a copy-on-write file system, even a delete needs new disk blocks.  The minimum size of the
-     * ballast file includes this many bytes for deletes, so that they still work on a full disk. */
+    /* The disk space that a filler file (the ballast) keeps in reserve for deletes.  On a
+     * copy-on-write file system even a delete needs new blocks, and it must work on a full disk. */
     BALLAST_FOR_DELETES_BYTES = DISK_RESERVE_BYTES / 4,
     RETRY_MS = 1000, /* The pause before asking again for blocks that the file system refused. */
 };
@@ -96,6 +96,15 @@ static void shrink_ballast(struct copy_on_write *blocks, MDB_env *env, uint64_t 
     blocks->unsynced_bytes += ballast_shrink(lmdb_path(env), bytes, blocks->step_bytes);
 }
 
+/* Frees up to `piece_bytes` of disk space by truncating the ballast, a file that exists only to
+ * reserve space.  Returns the number of bytes freed. */
+static uint64_t release_ballast_piece(const char *path, uint64_t piece_bytes)
+{
+    /* ballast_shrink rounds the new size down to a multiple of `piece_bytes`, so asking for one
+     * byte less removes the whole last piece. */
+    return ballast_shrink(path, saturating_sub(ballast_bytes(path), 1), piece_bytes);
+}
+
 /* Grows the ballast (the file that reserves disk space) to `target_bytes`, in pieces of
  * `step_bytes`.  Leaves at least `step_bytes` of the disk free for upcoming writes.  Returns 0 or
  * an errno.
@@ -122,7 +131,7 @@ static int grow_ballast(struct copy_on_write *blocks, MDB_env *env)
         }
     }
     if (code == EDQUOT) {
-        shrink_ballast(blocks, env, saturating_sub(ballast_bytes(path), 1));
+        blocks->unsynced_bytes += release_ballast_piece(path, step);
         blocks->regrow_after_ms = clock_monotonic_ms() + RETRY_MS;
     }
     note_alloc_errno(blocks, code);
@@ -147,7 +156,7 @@ static void resize_ballast(struct copy_on_write *blocks, MDB_env *env)
 /* Punches holes in the data file, so that the file system gets the blocks of free pages back.
  * Skips the pages that a reader can still see.  Then calls syncfs, because btrfs would otherwise
  * take up to half a minute to report the freed space. */
-static void return_free_pages(struct copy_on_write *blocks, MDB_env *env)
+static void punch_holes_and_sync(struct copy_on_write *blocks, MDB_env *env)
 {
     int fd = lmdb_fd(env);
     size_t oldest = pinned_pages_oldest_read(env);
@@ -165,34 +174,26 @@ static void return_free_pages(struct copy_on_write *blocks, MDB_env *env)
  * 0. */
 static bool is_worth_returning(MDB_env *env, uint64_t bytes)
 {
-    enum {
-        /* On a disk with ample space, `bytes` must exceed 1/4 of the free space.
-         * DISK_RESERVE_BYTES is subtracted from the free space first. */
-        AMPLE_DISK_DIVISOR = 4,
-        /* On a nearly full disk, `bytes` must exceed 1/16 of the free space, or 1 MiB if that is
-         * less. */
-        FULL_DISK_DIVISOR = 16,
-    };
+    enum { AMPLE_DISK_DIVISOR = 4, FULL_DISK_DIVISOR = 16 };
     uint64_t free_bytes = assumed_free_bytes(unclaimed_bytes(env));
     uint64_t on_ample_disk = saturating_sub(free_bytes, DISK_RESERVE_BYTES) / AMPLE_DISK_DIVISOR;
     uint64_t on_full_disk = MIN(free_bytes / FULL_DISK_DIVISOR, DATA_FILE_STEP_BYTES);
-    return bytes > MAX(on_ample_disk, on_full_disk);
+    uint64_t threshold = MAX(on_ample_disk, on_full_disk);
+    return bytes > threshold;
 }
 
 static void return_free_pages_if_due(struct copy_on_write *blocks, MDB_env *env)
 {
     if (is_worth_returning(env, blocks->unsynced_bytes + blocks->unpunched_bytes))
-        return_free_pages(blocks, env);
+        punch_holes_and_sync(blocks, env);
 }
 
-/* If this returns true, the caller makes an empty commit, because LMDB releases freed pages only
- * after one more commit.  But that commit frees a few pages too.  On a full disk even those few
- * would be worth returning, and the commits would never end.  So amounts below meta_page_margin are
- * ignored. */
 bool copy_on_write_wants_free_pages(const struct copy_on_write *blocks, MDB_env *env)
 {
-    return blocks->unpunched_bytes >= meta_page_margin(blocks) &&
-           is_worth_returning(env, blocks->unpunched_bytes);
+    /* Ignore small amounts.  A result of true makes the caller commit an empty transaction, which
+     * itself frees a few pages.  If those counted, the commits would never end. */
+    uint64_t min_bytes = meta_page_margin(blocks);
+    return blocks->unpunched_bytes >= min_bytes && is_worth_returning(env, blocks->unpunched_bytes);
 }
 
 /* ---- allocating */
@@ -209,8 +210,8 @@ void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t st
     blocks->min_bytes = step_bytes + (is_witness ? step_bytes : BALLAST_FOR_DELETES_BYTES);
     blocks->target_bytes = ballast_bytes(path) + beyond_length;
     blocks->regrow_after_ms = 0;
-    /* We do not know yet how many free pages still occupy disk blocks, so start with the upper
-     * bound: the whole file. */
+    /* The file has just been opened, so we do not know how many of its blocks belong to free pages.
+     * Assume that all of them do. */
     blocks->unpunched_bytes = file.block_bytes;
     blocks->punched_before_txn = 0;
     resize_ballast(blocks, env);
@@ -221,10 +222,10 @@ bool copy_on_write_grow(struct copy_on_write *blocks, MDB_env *env, uint64_t byt
     uint64_t wanted_before = blocks->target_bytes;
     blocks->target_bytes = MAX(wanted_before, bytes);
     resize_ballast(blocks, env);
-    /* On a full disk, the ballast (a filler file that reserves space) may not have reached `bytes`.
-     * Raise its target only to the size that it has reached, `spare_bytes`.  With a higher target,
-     * it would take any space that is freed later, even if no write needs that space. */
-    blocks->target_bytes = MAX(wanted_before, blocks->spare_bytes);
+    /* Lower the target to what the disk could provide.  An unmet target would make the store grab
+     * any space that is freed later, even if no write needs it. */
+    uint64_t obtained = blocks->spare_bytes;
+    blocks->target_bytes = MAX(wanted_before, obtained);
     return_free_pages_if_due(blocks, env);
     return blocks->spare_bytes >= bytes;
 }
@@ -251,12 +252,11 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
 {
     bool has_failed = code != 0;
     note_alloc_errno(blocks, code);
-    /* return_free_pages punches holes where the data file has free pages, but does nothing if no
-     * pages have become free since its last call.  The failed write may have filled some of the old
-     * holes, so force a new pass. */
+    /* A failed write may have left disk blocks allocated to LMDB's free pages.  Make
+     * punch_holes_and_sync go through the free pages again, to release those blocks. */
     if (has_failed)
         blocks->punched_before_txn = 0;
-    return_free_pages(blocks, env);
+    punch_holes_and_sync(blocks, env);
 
     uint64_t needed = bytes + meta_page_margin(blocks);
     uint64_t ballast = ballast_bytes(lmdb_path(env));
@@ -268,13 +268,15 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
         return false;
     if (missing > 0)
         shrink_ballast(blocks, env, ballast - missing);
-    /* The file system may not yet report the blocks released from the ballast as free, so the next
-     * copy_on_write_begin_write could still find too little space.  A syncfs updates the reported
-     * free space, and return_free_pages is called here only to do that syncfs. */
-    if (!has_failed)
-        return_free_pages(blocks, env);
+    if (has_failed) {
+        publish_ballast(blocks, env);
+        return missing > 0;
+    }
+    /* The caller checks the free disk space next.  Sync again, or the file system may still count
+     * the blocks that were just freed as used. */
+    punch_holes_and_sync(blocks, env);
     publish_ballast(blocks, env);
-    return !has_failed || missing > 0;
+    return true;
 }
 
 void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_t grown_bytes,
@@ -303,16 +305,13 @@ bool copy_on_write_wait_for_lock_page(const char *file)
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
     const char *path = dirname(copy);
-    /* The ballast, a file that only reserves disk space, may not exist yet.  The SIGBUS that
-     * brought us here can be the first sign that the file system copies on write.  Create the
-     * ballast even if the disk is too full to fill it, because its existence tells the store at the
-     * next start that the file system copies on write. */
+    /* An overwrite in the lock file has just failed for lack of space, which happens only on a
+     * copy-on-write file system.  Create the ballast file: its existence tells the store, at every
+     * open, that the file system is copy-on-write. */
     int code = ballast_create(path);
     if (code != 0 && !lmdb_is_disk_full(code))
         return false;
-    uint64_t released =
-        ballast_shrink(path, saturating_sub(ballast_bytes(path), 1), DATA_FILE_STEP_BYTES);
-    if (released > 0)
+    if (release_ballast_piece(path, DATA_FILE_STEP_BYTES) > 0)
         return true;
     if (clock_monotonic_ms() >= log_from_ms) {
         log_from_ms = clock_monotonic_ms() + LOG_AGAIN_MS;

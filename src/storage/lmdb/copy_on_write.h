@@ -1,18 +1,15 @@
 /* copy_on_write.h - reserves disk space for a store on a copy-on-write file system, such as btrfs
  * or ZFS.  allocation.h chooses between this strategy and the one for other file systems.
  *
- * On these file systems even an overwrite needs new blocks, so preallocating the data file does not
- * guarantee that a write succeeds.  Instead, the store reserves space with a separate placeholder
- * file, the *ballast* (ballast.h).  When a write would not fit on the disk, the store shortens the
- * ballast just before the write.
+ * On these file systems even an overwrite needs new blocks, so preallocating the data file reserves
+ * nothing.  Instead, the store reserves space with a separate filler file, the *ballast*
+ * (ballast.h).  When a write would not fit on the disk, the store first shortens the ballast.
  *
- * For the same reason, the store gains nothing by keeping the blocks of LMDB's free pages.  It
- * returns them to the file system by punching holes into the data file.
+ * For example, a commit needs 4 MiB, and the disk has 1 MiB free.  The ballast shrinks by 3 MiB.
+ * After the commit, it grows again as far as the disk allows.
  *
- * For example, a commit will write 3 MiB, plus half a MiB for LMDB's meta page, and the disk has 1
- * MiB free.  That is 2.5 MiB too little, so the ballast shrinks by three pieces of 1 MiB.  After
- * the commit, the freed pages become holes, and the ballast grows again by as much as the disk
- * allows.
+ * When LMDB reuses a free page, the file system writes it to new blocks.  So the old blocks of free
+ * pages are of no use, and the store releases them by punching holes into the data file.
  *
  * Call these functions only on the store's writer thread, unless their comments say otherwise. */
 #ifndef STORAGE_LMDB_COPY_ON_WRITE_H
@@ -49,18 +46,16 @@ struct copy_on_write {
     /* The total size of LMDB's free pages whose disk blocks may not have been returned to the file
      * system yet. */
     uint64_t unpunched_bytes;
-    /* An LMDB transaction id.  Holes have already been punched for the pages that earlier
-     * transactions freed. */
+    /* Holes have been punched for all pages freed by LMDB transactions with an id below this
+     * one. */
     size_t punched_before_txn;
 };
 
-/* Sets up the ballast, a separate file that reserves disk space, and creates that file if it is
- * missing.  The data file may have blocks preallocated beyond its end.  A copy-on-write file system
- * does not guarantee that writes can use them, so the function frees those blocks and grows the
- * ballast by the same amount.
+/* Sets up the ballast, the filler file that reserves disk space, and creates it if it is missing.
+ * Any space that was preallocated beyond the end of the data file is moved to the ballast.
  *
- * The ballast normally includes enough space to delete keys on a full disk.  `is_witness` leaves
- * that space out.  Set it on a witness, a voter that stores no keys. */
+ * `step_bytes` is the amount by which the ballast grows or shrinks at a time.  `is_witness` is true
+ * on a voter that stores no keys, and therefore needs no reserve for deleting keys. */
 void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t step_bytes,
                          bool is_witness);
 

@@ -1,4 +1,5 @@
-/* data_file.h - the length and the disk blocks of a store's file, data.mdb. */
+/* data_file.h - measures a store's file, data.mdb: how long it is, and how much disk space it
+ * occupies. */
 #ifndef STORAGE_LMDB_DATA_FILE_H
 #define STORAGE_LMDB_DATA_FILE_H
 

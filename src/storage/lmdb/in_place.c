@@ -38,8 +38,8 @@ void in_place_start(struct in_place *blocks, MDB_env *env, uint64_t step_bytes)
     /* If the data file was created by copying, it may be sparse.  This allocation fills the
      * holes. */
     blocks->alloc_errno = allocate(file.fd, 0, allocated);
-    /* On a full XFS, the allocation fails even if the file has no holes.  So a failure indicates
-     * holes only if the file's blocks also cover less than `allocated` bytes. */
+    /* The error alone does not prove that holes remain: on a full disk, XFS refuses the allocation
+     * even for a file without holes. */
     bool has_holes = blocks->alloc_errno != 0 && data_file_of(env).block_bytes < allocated;
     if (has_holes) {
         off_t first_hole = lseek(file.fd, 0, SEEK_HOLE);
@@ -63,13 +63,16 @@ void in_place_grow(struct in_place *blocks, MDB_env *env, uint64_t step_bytes, u
         blocks->allocated_end = end;
 }
 
-/* Returns true if fallocate has no effect on this file system: the file has fewer blocks than we
- * have preallocated.  A file system without a size limit, such as ramfs, is never full and needs no
- * preallocation.  It reports a total size of 0, and the function returns false for it. */
 bool in_place_is_ineffective(const struct in_place *blocks, MDB_env *env)
 {
     struct data_file file = data_file_of(env);
-    return file.block_bytes < blocks->allocated_end && disk_size_of(file.fd).total_bytes > 0;
+    bool has_all_preallocated_blocks = file.block_bytes >= blocks->allocated_end;
+    if (has_all_preallocated_blocks)
+        return false;
+    /* Preallocation only protects against a full disk.  A file system without a size limit, such as
+     * ramfs, is never full and needs no such protection. */
+    bool has_size_limit = disk_size_of(file.fd).total_bytes > 0;
+    return has_size_limit;
 }
 
 int in_place_prepare(int fd, uint64_t bytes)
@@ -81,9 +84,9 @@ int in_place_prepare(int fd, uint64_t bytes)
         return errno;
     if (saturating_sub(end, (uint64_t)file.st_blocks * DEV_BSIZE) > disk_size_of(fd).free_bytes)
         return ENOSPC;
-    /* Allocate in pieces of `step` bytes.  btrfs frees the blocks of one fallocate call only all
-     * together.  After a single large call, the store could not give just the unused part of the
-     * file back to the file system. */
+    /* Call fallocate once for each `step` bytes.  btrfs cannot free just a part of what one call
+     * has allocated.  After a single large call, the store could not give back the unused end of
+     * the file. */
     int code = 0;
     for (uint64_t at = 0; code == 0 && at < end; at += step)
         code = allocate(fd, at, at + step);

@@ -13,7 +13,6 @@
 
 #include <lmdb.h>
 
-/* If `code` is an LMDB error, stores it in `txn->code` and aborts the transaction. */
 static void check(struct lmdb_txn *txn, int code)
 {
     if (code == 0)

@@ -33,9 +33,8 @@ struct lmdb_txn {
     MDB_cursor *cursors[LMDB_RESERVED_HANDLES + ENV_DBS_MAX];
     /* parts.c, which cuts large values into parts, keeps its state for one transaction here. */
     struct {
-        /* The id of the last large value that this transaction has deleted from TABLE_REVISIONS, or
-         * 0 if there is none.  parts_find_stranded uses it to find the values that remain between
-         * two deleted ones. */
+        /* The id, in the database `parts`, of the large value that this transaction most recently
+         * deleted from TABLE_REVISIONS.  0 if it has deleted none. */
         uint64_t last_deleted;
         /* The bytes in use in the last leaf page of the database `parts`, or 0 if that is not
          * known. */

@@ -46,9 +46,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-/* Several write jobs share one LMDB transaction, until their log entries reach this size.  In a
- * much larger transaction, LMDB would begin to write pages before the commit.  That happens at
- * 131,071 dirty pages, which is 512 MiB with pages of 4 KiB. */
+/* Several write jobs share one LMDB transaction, until their log entries reach this size.  The
+ * limit keeps LMDB from spilling dirty pages to the file before we have checked for disk space.
+ * Spilling would begin at about 512 MiB. */
 enum { TRANSACTION_BYTES_MAX = 64 * 1024 * 1024 };
 
 struct bounds {
@@ -169,12 +169,7 @@ static enum err copy_log(MDB_env *env, const char *path, uint64_t used_bytes)
 }
 
 /* Replaces the log with a defragmented copy.  On success, `env` still reads the old file, and must
- * not be written again.  On error, nothing has changed.
- *
- * Both data.mdb and lock.mdb are replaced, because the old lock file is in use until `env` is
- * closed.  A tool may open the log between these two renames, and must not get the new lock.mdb
- * with the old data.mdb.  So data.mdb is replaced first.  LMDB opens lock.mdb first, so a tool that
- * gets the new lock.mdb also gets the new data.mdb. */
+ * not be written again.  On error, nothing has changed. */
 static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
                             enum shortage *shortage)
 {
@@ -187,7 +182,11 @@ static enum err log_rewrite(MDB_env *env, const char *path, uint64_t used_bytes,
                      path);
         return err;
     }
+    /* Rename data.mdb first.  A tool may open the log at any moment, and LMDB opens lock.mdb before
+     * data.mdb.  With this order, a tool never gets the new lock file with the old data. */
     files_move(&code, path, COPY_FILE, "data.mdb");
+    /* Replace the lock file too.  The old LMDB environment is still open, and the new one must not
+     * share a lock file with it. */
     files_move(&code, path, COPY_LOCK_FILE, "lock.mdb");
     files_sync(&code, path, ".");
     if (code != 0)
@@ -326,10 +325,11 @@ static uint64_t build_group(void *arg, struct lmdb_txn *txn, enum attempt attemp
              group->bytes < memory_budget(TRANSACTION_BYTES_MAX));
     group->used = lmdb_txn_used_bytes(txn, (MDB_dbi[]){ log->log, log->meta }, 2);
     crash_point("log: before commit");
-    /* The file keeps some space in reserve, so that a node with a full log can still vote and
-     * compact.  New entries must not use that reserve.  Returning the bytes in use makes the
-     * committer check that. */
-    return group->entries > 0 ? group->used : MAY_USE_RESERVE;
+    /* A node with a full log must still be able to vote and to compact.  So a transaction without
+     * new entries may use the space that the file keeps in reserve. */
+    if (group->entries == 0)
+        return MAY_USE_RESERVE;
+    return group->used;
 }
 
 static void write_jobs(struct log_lmdb *log, struct job_list *jobs, struct job_list *done)
@@ -437,9 +437,7 @@ static void close_cursor(struct log_lmdb *log)
     log->cursor = NULL;
 }
 
-/* Delivers the finished jobs to the event loop, in order.  The order matters because one of the
- * jobs may be a defragmentation, which rewrites the log into a new file.  Later jobs are written
- * only to the new file, so the loop must switch to that file before it sees them. */
+/* Calls `done` for each finished write, in the order in which the jobs finished. */
 static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
 {
     struct log_lmdb *log = self(store);
@@ -449,6 +447,8 @@ static void log_drain(struct log_store *store, log_done_fn *done, void *arg)
         if (is_log_job(log, link)) {
             done(arg, (struct log_job *)link);
         } else if (link == &log->rewrite.link && log->rewrite.err == OK) {
+            /* A defragmentation has copied the log into a new file.  Later writes are only in the
+             * new file, so read from that file from now on. */
             close_cursor(log);
             log->retired = log->reading;
             log->reading = log->env;

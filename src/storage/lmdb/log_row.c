@@ -84,8 +84,8 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
     if (last == 0)
         return ERR_CORRUPT;
     uint64_t part = big_endian_get((const char *)key.data + INDEX_SIZE, LOG_KEY_SIZE - INDEX_SIZE);
-    /* A row may be cut into several LMDB values.  `parts` counts this value and those that follow
-     * it. */
+    /* A batch of log entries (a row) may be stored as several LMDB values, called parts.  Count the
+     * parts from this one to the end of the row. */
     uint32_t parts = LOG_PART_LAST - (uint32_t)part + 1;
     if (expected == 0 && parts == 1)
         return decode(last, 1, value, out) ? OK : ERR_CORRUPT;
@@ -272,14 +272,11 @@ static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, r
     return false;
 }
 
-/* Replaces `row`, which was just read, by a row with only its entries `first` to `last`.  The kept
- * entries must be at the row's beginning or at its end.
+/* Rewrites `row`, a stored batch of log entries, so that only the entries `first` to `last` remain.
+ * Entries may be removed from the front or from the back, but not from both.
  *
- * A value larger than a page needs adjacent free pages, which a full log may not have.  So the new
- * row is split into LMDB values of at most one page each, called parts.
- *
- * Every part in the log has a sequence number, so that a lost part can be detected.  Returns the
- * sequence number that follows the new row's last part. */
+ * All LMDB values of the log are numbered consecutively.  Returns the number that follows that of
+ * the rewritten row's last value. */
 static uint32_t trim_row(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
                          raft_index last)
 {
@@ -291,23 +288,23 @@ static uint32_t trim_row(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, 
     row.records.size -= rest.records.size;
     /* Copy the records, because deleting the old row may free their pages. */
     struct blob *kept = blob_copy(row.records);
+    /* Split the new row into LMDB values of at most one page.  A larger value would need adjacent
+     * free pages, which may not exist when the disk is full. */
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
-    /* The parts in the log must stay numbered without gaps (log_row.h), but the new row may have
-     * fewer parts than the old one.  If the row keeps its end, its numbers must lead up to the next
-     * row's.  If it keeps its beginning, they must follow the previous row's.  For example, if the
-     * old row had the parts 10..12, and the new row needs two parts:
-     *
-     *   `keeps_end` is true     the new parts are 11..12, and `next` is 13
-     *   `keeps_end` is false    the new parts are 10..11, and `next` is 12 */
-    bool keeps_end = last == row.last;
-    uint32_t next = row.number + (keeps_end ? row.parts : parts_left(&writer));
+    uint32_t new_parts = parts_left(&writer);
+    /* The log's LMDB values (parts) must stay numbered without gaps.  Suppose that the row shrinks
+     * from the parts 5-7 to two parts.  If the front of the log is dropped, they become 6-7, to
+     * adjoin the next row.  If the back is dropped, they become 5-6. */
+    bool drops_front = last == row.last;
+    uint32_t next_row_number = row.number + row.parts;
+    uint32_t first_number = drops_front ? next_row_number - new_parts : row.number;
     delete_rows(txn, dbi, row.last, row.last);
-    put_field(&writer, next - parts_left(&writer));
+    put_field(&writer, first_number);
     put_field(&writer, last - first + 1);
     put_bytes(&writer, blob_slice(kept));
     blob_unref(kept);
-    return next;
+    return first_number + new_parts;
 }
 
 void log_rows_drop(struct lmdb_txn *txn, MDB_dbi dbi, raft_index last)

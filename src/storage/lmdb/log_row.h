@@ -1,20 +1,15 @@
-/* log_row.h - the rows of the LMDB database `log`.
+/* log_row.h - how log entries are stored in the LMDB database `log`.
  *
- * A row holds several consecutive log entries.  LMDB rounds a large value up to whole pages, so one
- * row wastes less space than separate entries would, and it takes only one disk write.  The row's
- * value has this layout, with sizes in bytes:
+ * A *row* is a batch of consecutive log entries.  Batching saves disk writes, and also space,
+ * because LMDB rounds each large value up to whole pages.  A row has this layout, with sizes in
+ * bytes:
  *
- *     number (4)   count (4)   size (4), record   size (4), record   ...
+ *     sequence number (4)   entry count (4)   size (4), record   size (4), record   ...
  *
- * The pages of one LMDB value must be adjacent, but a file that cannot grow may have only scattered
- * free pages.  So a row can be cut into parts of one page each.  An uncut row counts as one part.
- * The LMDB key of a part has two big-endian fields:
+ * The sequence number counts the log's LMDB values, so that a lost value is noticed.
  *
- *     index of the row's last entry (8)   65,535 minus the number of parts that follow (2)
- *
- * All parts in the log are numbered consecutively, modulo 2^32.  A row's `number` field holds the
- * number of its first part.  The numbers in the first and the last row therefore tell how many
- * parts the database must have, so a lost row is noticed without a scan. */
+ * A row is normally one LMDB value.  But a large value needs adjacent free pages.  If the file has
+ * none and cannot grow, the row is cut into several values of one page each, called *parts*. */
 #ifndef STORAGE_LMDB_LOG_ROW_H
 #define STORAGE_LMDB_LOG_ROW_H
 
@@ -38,21 +33,24 @@ enum {
 };
 
 struct log_row {
-    /* A row is stored as `parts` LMDB values.  The values of the whole log have consecutive
-     * sequence numbers, so that a lost row can be detected.  `number` is the sequence number of
-     * this row's first value.  For example, after a row with `number` 10 and `parts` 3, the next
-     * row has `number` 13. */
-    uint32_t number, parts;
+    /* The sequence number of the first LMDB value that stores this batch of entries.  The log's
+     * values are numbered consecutively, modulo 2^32.  So the first and the last number tell how
+     * many values there must be, and a lost one is noticed without a scan. */
+    uint32_t number;
+    uint32_t parts; /* How many LMDB values store this batch; normally 1. */
     /* The indexes of the first and the last entry in `records`.  log_row_take removes entries from
      * the front, and advances `first`.  Once all are removed, `first` is greater than `last`. */
     raft_index first, last;
     struct slice records; /* The encoded entries, each preceded by its size in 4 bytes. */
 };
 
-/* Builds an LMDB key of the log in `out`, and returns it.  `index` is the index of the row's last
- * entry.  `part` is LOG_PART_LAST for the row's last part, and counts down for its earlier parts.
+/* Builds an LMDB key of the log in `out`, and returns it.  The key has two big-endian fields:
  *
- * To find the row that holds entry 7, for example, seek the first key at or after log_key(7, 0). */
+ *     index (8 bytes)  The index of the last log entry in the row.
+ *     part (2 bytes)   Numbers the LMDB values that make up the row, so that the last one is
+ *                      LOG_PART_LAST (65,535).  A row of three values uses 65,533 to 65,535.
+ *
+ * To find the row that holds entry 7, seek the first key at or after log_key(7, 0). */
 struct slice log_key(raft_index index, unsigned part, unsigned char out[LOG_KEY_SIZE]);
 /* Returns the entry index in an LMDB key of the log, or 0 if the key has the wrong size. */
 raft_index log_key_index(struct slice key);
@@ -74,18 +72,18 @@ enum err log_joiner_add(struct log_joiner *joiner, struct slice key, struct slic
  * after the cursor's position.  Returns 0 or LMDB's error code. */
 int log_joiner_read(struct log_joiner *joiner, MDB_cursor *cursor, raft_index index,
                     struct log_row *out);
-/* The joiner assembles log rows that are stored in several parts, and owns the assembled copies.
- * This function frees those copies, which invalidates all pointers to their records.  The joiner
- * can then be used again. */
+/* Frees the copies of rows that `joiner` has assembled, which invalidates all pointers to their
+ * records.  The joiner can then be used again. */
 void log_joiner_clear(struct log_joiner *joiner);
 
 /* Removes the first record from `row`, which must not be empty, and returns that record. */
 struct slice log_row_take(struct log_row *row);
 
-/* Appends the job's entries to the log.  Each LMDB value in the log gets a sequence number, so that
- * a lost value can be detected.  *number is the next sequence number, and this function advances
- * it.  If `single_pages` is true, each row of entries is split into LMDB values of at most one
- * page. */
+/* Appends the job's entries to the log.  If `single_pages` is true, writes no LMDB value that is
+ * larger than one page.
+ *
+ * Each LMDB value gets a sequence number, so that a lost value can be detected.  *number is the
+ * next sequence number, and this function advances it. */
 void log_rows_append(struct lmdb_txn *txn, MDB_dbi dbi, uint32_t *number, const struct log_job *job,
                      bool single_pages);
 /* Deletes the entries from the beginning of the log up to the index `last`.  An LMDB row can hold

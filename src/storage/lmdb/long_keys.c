@@ -1,26 +1,27 @@
-/* long_keys.c - stores a key that is too long for LMDB as a path of segments.  That keeps all keys
- * in bytewise order, however many of them share a prefix.
+/* long_keys.c - stores a key that is too long for LMDB as a path of segments, like a file name in
+ * nested directories.  That keeps all keys in bytewise order.
  *
- * With segments of 4 bytes instead of 448, the keys "abcd", "abcdef" and "abcdefghi" would be:
+ * Each segment has its own LMDB row, of one of two kinds:
+ *   - A *link* is like a directory.  Its LMDB key ends with the marker byte '+'.  Its value is an
+ *     id: a hash of the path so far.  The LMDB keys of the link's children begin with that id.
+ *   - A *leaf* is the row of the key's last segment, and holds the value.
  *
- *       database     LMDB key          LMDB value                         kind of row
- *       the table    abcd           -> value
- *                    abcd +         -> A = SHA-256(table, "abcd")         a link
- *       long_keys    A ef           -> table, "abcdef", value             a leaf
- *                    A efgh +       -> B = SHA-256(A, "efgh")             a link
- *                    B i            -> table, "abcdefghi", value          a leaf
+ * With segments of 4 bytes instead of 448, the key "abcdefghi" would take three rows:
  *
- * In this file, "link" and "leaf" mean these two kinds of rows, and not LMDB's pages.  A link is
- * like a directory: the link "abcd +" stands for all longer keys that begin with "abcd".  The rows
- * for those keys begin with the link's id, A.  The + is a marker byte, which makes the link sort
- * directly after the key "abcd".  A link is deleted when no key is left under it.
+ *              LMDB key         LMDB value
+ *     link     "abcd+"       -> id1 = SHA-256(table number, "abcd")
+ *     link     id1 "efgh+"   -> id2 = SHA-256(id1, "efgh")
+ *     leaf     id2 "i"       -> table number, "abcdefghi", value
+ *
+ * The first row is in the table's own LMDB database, where it sorts directly after the short key
+ * "abcd".  The other rows are in the database `long_keys`.  A link is deleted with its last child.
  *
  * A cursor follows the links.  A get computes the ids itself, and reads only the leaf.  A leaf
  * repeats the whole key, so that readers get the key in one piece without a copy.
  *
- * This file also handles values that are too large to share a page, whatever the length of the key.
- * The key's row then holds only the id of a record in the database `parts` (parts.h).  That record
- * has the format of a leaf, so it can be verified by itself. */
+ * A large value, even that of a short key, is stored in the database `parts` (parts.h), and the
+ * key's row holds only an id.  The value is stored in the format of a leaf, so that its checksum
+ * can be verified without looking up the key's row. */
 #include "long_keys.h"
 
 #include "../lmdb_internals/page_access.h"
@@ -47,14 +48,11 @@ _Static_assert(STATE_KEY_MAX <= UINT16_MAX && STATE_TABLES <= UINT8_MAX, "a leaf
 
 /* ---- Encoding and decoding rows */
 
-/* Computes `id` = SHA-256(parent, segment).
+/* Computes `id` = SHA-256(parent, segment), which identifies a long key's prefix up to and
+ * including `segment`.
  *
- * A long key is split into segments of KEY_SEGMENT_SIZE bytes, each with its own LMDB row.  In a
- * row's LMDB key, all earlier segments are replaced by their hash, called an id.  For a key with
- * the segments s1, s2, s3:
- *
- * id1 = SHA-256(number of the table, s1)     begins the LMDB key of s2 id2 = SHA-256(id1, s2)
- * begins the LMDB key of s3 */
+ * `parent` is the id computed for the previous segment.  For a key's first segment, it is the
+ * number of the table. */
 static void derive_id(struct slice parent, const void *segment, unsigned char id[ID_SIZE])
 {
     SHA256_CTX context;
@@ -80,14 +78,13 @@ static struct slice row_key(const void *id, struct slice key, size_t depth,
     return slice_of(out, id_size + size);
 }
 
-/* A long key is split into segments, each with its own LMDB row.  From the second segment on, a
- * row's LMDB key is an id followed by the segment.  This struct holds those ids for one long
- * key. */
+/* What is needed to find the LMDB rows of one long key.  The key is split into segments, and each
+ * segment has its own row. */
 struct path {
     struct slice key;
-    size_t leaf; /* The number of the key's last segment, whose row holds the value. */
-    /* The LMDB key of segment d consists of ids[d], followed by the segment's bytes.  ids[0] is
-     * unused, because the first segment has no such prefix. */
+    size_t leaf; /* The zero-based index of the key's last segment, whose row holds the value. */
+    /* ids[d] is a hash of the segments before segment d.  The LMDB key of segment d begins with
+     * this hash.  ids[0] is unused. */
     unsigned char ids[KEY_SEGMENTS_MAX][ID_SIZE];
     unsigned char buf[ROW_KEY_MAX];
 };
@@ -126,12 +123,12 @@ static bool decode_leaf(struct slice leaf, struct table_row *out)
     return true;
 }
 
-/* Reads the large row that has `id` in the database `parts`, and returns false if it is damaged.
- * *out points into *copy, which the caller must release even after a failure. */
+/* Reads the large row with the given `id` from DATABASE_PARTS.  Returns false if the row is
+ * damaged.  *out points into *copy, which the caller must release even after a failure. */
 static bool read_parts(MDB_txn *txn, const MDB_dbi *dbis, struct slice id, struct table_row *out,
-                       struct blob **copy, struct parts_reader *parts)
+                       struct blob **copy, struct parts_reader *reader)
 {
-    *copy = parts_read(txn, dbis[DATABASE_PARTS], id.data, parts);
+    *copy = parts_read(txn, dbis[DATABASE_PARTS], id.data, reader);
     return *copy != NULL && decode_leaf(blob_slice(*copy), out);
 }
 
@@ -262,9 +259,9 @@ static void put_row(struct lmdb_txn *txn, const MDB_dbi *dbis, MDB_dbi dbi, stru
 
 /* Compacts the database `parts`, which holds large values, after the record `deleted` was deleted.
  *
- * New records are always appended, and never fill the gaps that deletes leave.  For example, if
- * this transaction deletes records 10 and 13, then 11 and 12 keep a mostly empty page in use.  This
- * function moves such records to the end, so that LMDB can free the page. */
+ * New records are always appended, so the gaps that deletes leave are never filled.  A few
+ * surviving records between two gaps can thus keep an almost empty page in use.  This function
+ * rewrites such records at the end of the database, so that LMDB can free the page. */
 static void close_gap(struct lmdb_txn *txn, const MDB_dbi *dbis, const unsigned char *deleted)
 {
     unsigned char ids[PARTS_STRANDED_MAX][PARTS_ID_SIZE];
@@ -383,7 +380,7 @@ static MDB_cursor *lmdb_cursor(const struct table_cursor *cursor)
 
 static const void *parent_id(const struct table_cursor *cursor)
 {
-    return cursor->depth == 0 ? NULL : cursor->links[cursor->depth - 1].id;
+    return cursor->depth == 0 ? NULL : cursor->ancestors[cursor->depth - 1].id;
 }
 
 static void move(struct table_cursor *cursor, struct position *at, MDB_cursor_op op)
@@ -413,15 +410,15 @@ static bool has_left_level(const struct table_cursor *cursor, const struct posit
 
 /* A long key is cut into segments, which form a path through a tree.  This function descends one
  * level in that tree.  `at` must be on a link, which is a row that has children.  The function
- * pushes that row onto `cursor->links`.  The caller must then move the cursor to one of the
+ * pushes that row onto `cursor->ancestors`.  The caller must then move the cursor to one of the
  * children. */
 static int enter_link(struct table_cursor *cursor, const struct position *at)
 {
     if (cursor->depth == KEY_SEGMENTS_MAX - 1 || at->value.mv_size != ID_SIZE ||
         cursor->dbis[DATABASE_LONG_KEYS] == 0)
         return MDB_CORRUPTED;
-    cursor->links[cursor->depth].key = at->key;
-    cursor->links[cursor->depth].id = at->value.mv_data;
+    cursor->ancestors[cursor->depth].lmdb_key = at->key;
+    cursor->ancestors[cursor->depth].id = at->value.mv_data;
     cursor->depth++;
     if (cursor->long_keys != NULL)
         return 0;
@@ -451,11 +448,10 @@ static void descend(struct table_cursor *cursor, struct position *at, bool backw
 static void ascend(struct table_cursor *cursor, struct position *at, bool backward)
 {
     cursor->depth--;
-    at->key = cursor->links[cursor->depth].key;
+    at->key = cursor->ancestors[cursor->depth].lmdb_key;
     at->code = 0;
-    /* Move back to the parent row, and then step past it.  Depth 0 has a separate LMDB cursor,
-     * which is still on the parent.  All other depths share one cursor, which has been visiting the
-     * children. */
+    /* All depths above 0 share one LMDB cursor, which has moved on to the children.  Put that
+     * cursor back on the parent row.  Depth 0 has its own cursor, which is still on the parent. */
     if (cursor->depth > 0)
         move(cursor, at, MDB_SET);
     if (at->code == 0)
@@ -464,14 +460,14 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
         at->code = MDB_CORRUPTED;
 }
 
-/* A long key is stored as a chain of segments, which are linked by ids.  Returns true if the key
- * stored in `row` equals the segments that the cursor has followed to reach it.  Verifying the
- * row's checksum is not enough, because a damaged id could lead to an intact row of another key. */
+/* The cursor has reached `row` by following ids from one segment of a long key to the next.
+ * Returns true if those segments, joined together, equal `row->key`.  A checksum cannot replace
+ * this check: a damaged id could lead to an intact row of another key. */
 static bool key_matches_path(const struct table_cursor *cursor, const struct table_row *row)
 {
     for (size_t depth = 0; depth <= cursor->depth; depth++) {
         bool is_link = depth < cursor->depth;
-        struct slice key = is_link ? slice_of_val(cursor->links[depth].key) : cursor->key;
+        struct slice key = is_link ? slice_of_val(cursor->ancestors[depth].lmdb_key) : cursor->key;
         const char *followed = (const char *)key.data + (depth > 0 ? ID_SIZE : 0);
         const char *in_row = (const char *)row->key.data + depth * KEY_SEGMENT_SIZE;
         size_t size = is_link ? KEY_SEGMENT_SIZE : key.size - ID_SIZE;
@@ -499,14 +495,23 @@ static int open_leaf(struct table_cursor *cursor)
     return 0;
 }
 
-/* Moves the cursor from `at` to the nearest row that holds a value.  Long keys are split into
- * segments and stored as a tree with one level per segment, and only the leaves hold values.  So
- * the cursor first goes up while its level has no more rows, and then goes down to a leaf. */
+/* A long key is cut into segments, with one LMDB row for each.  Returns true if the row at `at` is
+ * a link, which is the row of any segment but the last. */
+static bool is_on_link(const struct table_cursor *cursor, const struct position *at)
+{
+    /* After the first segment, each LMDB key begins with the id of its parent. */
+    size_t id_size = cursor->depth > 0 ? ID_SIZE : 0;
+    /* Only a link reaches LINK_SIZE: a full segment plus a marker byte. */
+    return at->key.mv_size >= id_size + LINK_SIZE;
+}
+
+/* Moves the cursor from `at` to the nearest row that holds a value.  Long keys are stored as a
+ * tree, in which only the leaves hold values. */
 static int move_to_value(struct table_cursor *cursor, struct position *at, bool backward)
 {
     while (cursor->depth > 0 && has_left_level(cursor, at))
         ascend(cursor, at, backward);
-    while (at->code == 0 && at->key.mv_size >= (cursor->depth == 0 ? LINK_SIZE : ROW_KEY_MAX))
+    while (at->code == 0 && is_on_link(cursor, at))
         descend(cursor, at, backward);
     if (at->code != 0)
         return at->code;

@@ -76,14 +76,13 @@ struct table_cursor {
     /* A long key is cut into segments, and each segment takes one LMDB row.  This is the number of
      * segments of the current key minus one, so it is 0 for a short key. */
     size_t depth;
-    /* The cursor finds a long key by looking up one row for each segment.  This array holds those
-     * rows for the current key, except the last one.  `key` is the row's LMDB key. */
+    /* The rows that hold the earlier segments of the current key, in order.  `depth` of them are
+     * valid. */
     struct {
-        MDB_val key;
-        /* The id that this segment's row holds.  The LMDB keys of the rows for the next segment
-         * begin with this id. */
+        MDB_val lmdb_key;
+        /* The ancestor's LMDB value: a hash with which the LMDB keys of all its children begin. */
         const void *id;
-    } links[KEY_SEGMENTS_MAX - 1];
+    } ancestors[KEY_SEGMENTS_MAX - 1];
 };
 
 /* Opens a cursor on the LMDB database `table`.  `dbis` is the array of the state's database
@@ -99,8 +98,9 @@ void table_cursor_close(struct table_cursor *cursor);
  * call must be a seek. */
 int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backward);
 int table_cursor_step(struct table_cursor *cursor, bool backward);
-/* If the cursor's row has a large value, `cursor->stored` may hold only an id that refers to the
- * value; parts_is_id tests for that.  Call this function to read the value itself. */
+/* Reads a large value, which is stored in pieces in the database `parts`, and sets `cursor->stored`
+ * to the joined pieces.  Call this if `cursor->stored` is only the id of such a value, which
+ * parts_is_id tells. */
 void table_cursor_join(struct table_cursor *cursor);
 /* Speeds up counting keys by moving the cursor to the last row of the current LMDB page.  The
  * cursor moves only if all of these conditions hold:
@@ -114,10 +114,9 @@ int table_cursor_skip_page(struct table_cursor *cursor, struct slice bound, uint
 /* ---- Verifying the rows of a file that cannot be trusted */
 
 struct long_keys_check {
-    /* A sum that detects broken references.  Some rows hold an id that points to other rows: to the
-     * rest of a long key, or to the parts of a large value.  The check adds a number for each id
-     * that a row points to, and subtracts the same number when it finds the rows that have this id.
-     * In an intact file, the sum ends at 0. */
+    /* A sum that detects broken references between rows, such as from a key to its large value.
+     * The row that refers adds a hash of the reference, and the target subtracts the same hash.  In
+     * an intact file, the sum ends at 0. */
     uint64_t balance;
     struct parts_joiner parts;
     unsigned char last_id[KEY_PREFIX_ID_SIZE];

@@ -9,9 +9,8 @@
  * measure waits for the disk, so that the time since the previous lookup does not count as such a
  * wait. */
 void page_waits_begin(void);
-/* Call this after reading the row at the address `row`.  Returns about how many microseconds the
- * thread has waited for the disk to get that row, or 0 if it has not waited.  The time is measured
- * from when the scan reached the previous page, or from page_waits_begin for the first row. */
+/* Call this after each row that is read, with the row's address in LMDB's map.  Returns about how
+ * many microseconds the thread waited for the disk to deliver that row, or 0 if it did not wait. */
 uint64_t page_waits_note(const void *row);
 
 #endif

@@ -18,8 +18,8 @@
 
 /* The state of a search for the oldest read transaction. */
 struct readers {
-    /* Set this to the LMDB environment to leave out the short read transactions of this node's own
-     * event loop.  If it is NULL, every read transaction counts. */
+    /* If not NULL, the search ignores the event loop's own read transactions in this
+     * environment. */
     MDB_env *env;
     size_t oldest; /* The id of the oldest read transaction found so far, or 0 if none was found. */
     /* Identifies the process that holds the transaction `oldest`.  The number comes from LMDB's
@@ -47,12 +47,9 @@ size_t pinned_pages_oldest_read(MDB_env *env)
     return readers.oldest;
 }
 
-/* Another process, listed as `id` in LMDB's reader table, has a read transaction open that keeps
- * LMDB from reusing free pages.  Sets `out->pinned_by` to its pid, so that the node can name the
- * process when space runs out.
- *
- * A process in another container has no pid that we can see, so `pinned_by` is 0.  In that case
- * this function logs a warning itself, once the process blocks half of the unused space. */
+/* Sets `out->pinned_by` to the pid of the process whose read transaction keeps LMDB from reusing
+ * free pages.  `id` identifies that process in LMDB's reader table.  The pid is 0 if the process
+ * runs in another container. */
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
@@ -64,6 +61,8 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
     uint64_t unused = saturating_sub(out->allocated_bytes + growth, used);
     bool pins_half_of_unused = 2 * out->pinned_bytes >= unused;
     bool is_in_other_container = id == pinned->pinning_id && out->pinned_by == 0;
+    /* A process in another container has no pid here, so a later "no space" error could not name
+     * it.  Warn about it now, while space is left. */
     if (!is_in_other_container || !pins_half_of_unused || pinned->logged)
         return;
     pinned->logged = true;
@@ -89,9 +88,9 @@ void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t us
                      lmdb_path(env));
         pinned->logged = false;
     }
-    /* LMDB cannot reuse the pages that were freed since the oldest read transaction began.
-     * `pinned->pages` already includes those that earlier calls found.  `pinned->counted` remembers
-     * where the last count stopped, so no page is added twice. */
+    /* LMDB cannot reuse the pages that were freed since the oldest read transaction began.  Earlier
+     * calls have counted them up to the transaction id `pinned->counted`, so add only the pages
+     * that later commits have freed. */
     if (readers.oldest != 0) {
         pinned->pages += lmdb_count_freed(loop_reader_begin(env), &pinned->counted);
         loop_reader_end(env);

@@ -18,10 +18,10 @@ struct pinned_pages {
      * the id of the last write transaction included in that count. */
     size_t counted;
     uint64_t pages;
-    /* LMDB's reader table lists a process by an id that need not be its pid.  These fields cache
-     * the last translation, made for another process that was pinning pages.  `pinning_id` is the
-     * id in the table.  `pinning_pid` is the pid, or 0 if the process runs in another container. */
-    long pinning_id, pinning_pid;
+    /* The other process that was last found pinning pages, as LMDB's reader table identifies it.
+     * Holdfast processes use a random id there, because pids are not unique across containers. */
+    long pinning_id;
+    long pinning_pid; /* The pid of that process, or 0 if it runs in another container. */
     /* True once we have warned that a process in another container holds a read transaction open,
      * which keeps free pages from being reused. */
     bool logged;
@@ -33,9 +33,8 @@ struct pinned_pages {
  * the event loop's thread. */
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out);
-/* Returns the id of the oldest transaction that any reader has open, including the event loop.
- * Pages that were freed before that transaction may be overwritten or discarded.  Call only on the
- * store's writer thread. */
+/* Returns the id of the oldest open read transaction, including those of the event loop.  Call only
+ * on the store's writer thread. */
 size_t pinned_pages_oldest_read(MDB_env *env);
 
 #endif

@@ -21,7 +21,9 @@ struct prefetcher {
     /* The store whose counters `pages_requested` and `pages_fetched` this prefetcher updates. */
     struct state_store *store;
     struct storage_options wake;
-    struct writer *thread; /* The thread is started by the first request. */
+    /* The helper thread, or NULL until a page first has to be loaded.  It only reads: struct writer
+     * serves here as a general worker thread with a job queue. */
+    struct writer *thread;
 };
 
 /* Checks whether a get of `key` would have to wait for pages that are not in the page cache.  If

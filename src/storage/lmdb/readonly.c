@@ -79,9 +79,7 @@ enum err readonly_verify_meta(struct readonly *readonly, char *message)
     return meta_verify(readonly->txn, readonly->dbis[TABLE_META], known_format(readonly), message);
 }
 
-/* Refuses a file that belongs to another program or has another format.  A file with a damaged
- * `meta` table is accepted: its format cannot be determined, and the tools should still show its
- * contents. */
+/* Refuses a file that belongs to another program or has another format. */
 static enum err check_format(struct readonly *readonly, char *message)
 {
     char format[META_TEXT_MAX], version[META_TEXT_MAX];
@@ -94,6 +92,8 @@ static enum err check_format(struct readonly *readonly, char *message)
         return storage_fail(message, err, "cannot read %.300s: %s", readonly->path, err_text(err));
     if (!readonly_row(readonly, META_CLUSTER_VERSION, version, sizeof version))
         version[0] = '\0';
+    /* If the `meta` table is damaged, the file's format is unknown.  Accept the file anyway, so
+     * that the tools can still show what is in it. */
     if (readonly_verify_meta(readonly, message) != OK)
         message[0] = '\0';
     else if (!readonly_row(readonly, "format", format, sizeof format))
@@ -266,9 +266,8 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
     raft_index last = log_key_index(slice_of_val(key));
     struct readonly_entry entry = { last, slice_of_val(value), ERR_CORRUPT, { 0 } };
     struct log_row row;
-    /* Skip values whose entries all precede `visit->first`.  This also keeps a malformed row that
-     * spans several LMDB values from being reported more than once: after the first report, the
-     * code below advances `visit->first` past that row. */
+    /* `last` is the index of the last log entry in this row.  Skip the row if it ends before the
+     * first entry that is wanted. */
     if (last != 0 && last < visit->first)
         return true;
     if (visit->joiner.missing == 0)
@@ -277,6 +276,8 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
     if (err == ERR_NOT_FOUND)
         return true;
     if (err != OK) {
+        /* A batch of log entries is damaged.  Skip to the entry after the batch.  A batch may span
+         * several LMDB values, and each of them would report the damage again. */
         visit->first = last + 1;
         return visit->fn(visit->arg, &entry);
     }

@@ -72,8 +72,8 @@ struct state_lmdb {
     atomic_uint_fast64_t revisions_bytes;
     struct committer committer;
 
-    /* Counts the pages of `env` that are free, but that LMDB cannot reuse while a read transaction
-     * may still see them. */
+    /* The count of the freed pages in `env` that LMDB cannot reuse yet, because an older read
+     * transaction is still open. */
     struct pinned_pages pinned;
     /* The environment that the event loop reads.  Only the event loop changes this field and those
      * below. */
@@ -92,8 +92,8 @@ struct state_lmdb {
     MDB_txn *txn; /* The read transaction, which is valid only while `reading` is true. */
     struct prefetcher prefetcher;
     struct readahead readahead[STATE_DATABASES];
-    /* The large rows that the current read has copied to the heap.  `base.copies` is their
-     * number. */
+    /* An array of the large rows that the current read has copied to the heap.  Its length is kept
+     * in the public struct state_store, as `base.copies`. */
     struct blob **copies;
     size_t copies_capacity;
     struct parts_reader parts;
@@ -164,17 +164,18 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
     uint64_t lmdb_own_bytes = lmdb_txn_used_bytes(txn, NULL, 0);
     flush->revisions_bytes = lmdb_txn_used_bytes(txn, appended, 2) - lmdb_own_bytes;
-    /* A large commit could delay writes to the Raft log, so it is flushed in small steps.  To tell
-     * whether this commit is large, estimate how much it writes.  LMDB changes a page by writing a
-     * copy and freeing the original, so the changed pages take about `freed` bytes.  The new pages
-     * take `used` minus `used_before`. */
-    uint64_t freed = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
-    paced_flush_enable(flush->used + freed >= flush->used_before + LARGE_FLUSH_BYTES);
+    /* LMDB frees the old copy of each page that it rewrites, so count the freed pages. */
+    uint64_t rewritten = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
+    bool is_large_commit = flush->used + rewritten >= flush->used_before + LARGE_FLUSH_BYTES;
+    /* Write a large commit to the disk a few pages at a time.  Flushing it all at once would delay
+     * writes to the Raft log. */
+    paced_flush_enable(is_large_commit);
     crash_point("state: before commit");
-    /* Some space is kept in reserve, so that a full store can still delete data.  A transaction
-     * that makes the data grow must not use that reserve.  Returning the new size makes the
-     * committer check that. */
-    return flush->used > flush->used_before ? flush->used : MAY_USE_RESERVE;
+    /* A full store must still be able to delete data.  So a transaction that does not grow the data
+     * may use the space that the file keeps in reserve. */
+    if (flush->used <= flush->used_before)
+        return MAY_USE_RESERVE;
+    return flush->used;
 }
 
 /* Writes the job in one transaction.  Returns false, without changing anything, if there is no
@@ -185,10 +186,10 @@ static bool write_job(struct state_lmdb *state, struct state_job *job)
     if (!committer_write(&state->committer, ATTEMPT_SINGLE_PAGES, build_flush, &flush))
         return false;
     crash_point("state: after commit");
-    /* LMDB can reuse the pages that this commit has freed only after one more commit.  A long read,
-     * such as a snapshot, that began before that next commit would block their reuse until it
-     * ended.  So if many pages were freed, make the extra commit now. */
-    if (flush.used + LARGE_FLUSH_BYTES <= flush.used_before)
+    bool has_shrunk_much = flush.used_before >= flush.used + LARGE_FLUSH_BYTES;
+    /* LMDB reuses freed pages only after one more commit.  Make that commit now.  Otherwise a long
+     * read could begin first, and keep the pages unusable for as long as the read lasts. */
+    if (has_shrunk_much)
         committer_release_pages(&state->committer);
     commit_stats_add(&state->stats, job->n, flush.bytes, state->committer.commit_us, flush.used);
     atomic_store(&state->revisions_bytes, flush.revisions_bytes);
@@ -237,7 +238,8 @@ static void write_jobs(void *arg, struct job_list *jobs, struct job_list *done)
     if (link == &state->install.link) {
         swap_state(state);
     } else if (link == &state->retire) {
-        /* Closing the removed file frees its disk blocks, which is too slow for the event loop. */
+        /* Close the state file that a snapshot has replaced.  Freeing its disk blocks is slow, so
+         * this is done here on the writer thread, not on the event loop. */
         state_env_unref(state->retired);
     } else if (!write_job(state, (struct state_job *)link)) {
         STAILQ_INSERT_HEAD(jobs, link, next);
@@ -382,17 +384,18 @@ static void print_key(struct slice key, char *out, size_t size)
 }
 
 /* Verifies the checksum at the end of `stored`, and sets *value to the bytes before the checksum.
+ * Also records how long the read waited for the disk.
  *
- * Also records how long the read waited for the disk.  page_waits_note needs an address in LMDB's
- * memory map, and `stored` normally is one.  But a large row is stored in parts, which the caller
- * has joined in the heap buffer `copy`.  If `stored` points into `copy`, the address of the row's
- * first part is used instead.  `copy` may be NULL. */
+ * `stored` points either into LMDB's map or into `copy`, a heap copy of a large row.  The disk wait
+ * is looked up differently in the two cases.  `copy` may be NULL. */
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, const struct blob *copy, struct slice *value)
 {
     bool is_copy = copy != NULL && (uintptr_t)stored.data - (uintptr_t)copy->data < copy->size;
     enum err err = value_load(table, key, stored, value);
-    state->base.waited_us += page_waits_note(is_copy ? state->parts.first : stored.data);
+    /* Disk waits are tracked per page of LMDB's map, so for a copy use the original's address. */
+    const void *address_in_map = is_copy ? state->parts.first : stored.data;
+    state->base.waited_us += page_waits_note(address_in_map);
     if (key.size > KEY_SEGMENT_SIZE)
         state->base.verified_segments += key_segments(key) - 1;
     if (err == OK)
@@ -419,8 +422,8 @@ static int open_cursor(struct state_lmdb *state, enum state_table table, struct 
     return code;
 }
 
-/* Verifies the checksum of the cursor's row, and that the row is on the right side of `key`.
- * `side` is 1 if it must follow `key`, and -1 if it must precede `key`. */
+/* Verifies the checksum of the cursor's row.  Also checks that the row sorts after `key` if `side`
+ * is 1, or before `key` if `side` is -1. */
 static enum err check_neighbour(struct state_lmdb *state, enum state_table table,
                                 struct table_cursor *row, struct slice key, int side)
 {
@@ -478,10 +481,11 @@ static enum err state_get(struct state_store *store, enum state_table table, str
     bool checks_pages = store->no_wait && store->exceeds_memory;
     if (checks_pages && prefetch_if_cold(state, table, key))
         return ERR_OVERLOADED;
-    /* prefetch_if_cold has just found the row in the page cache, so readahead would only waste a
-     * system call.  Long keys are the exception, because prefetch_if_cold does not check them. */
+    /* prefetch_if_cold does not check the pages of keys longer than KEY_SEGMENT_SIZE. */
+    bool is_known_cached = checks_pages && key.size <= KEY_SEGMENT_SIZE;
     struct readahead *parts_readahead = state->parts.readahead;
-    if (checks_pages && key.size <= KEY_SEGMENT_SIZE)
+    /* For a row in the page cache, readahead would only waste a system call. */
+    if (is_known_cached)
         state->parts.readahead = NULL;
     struct slice stored;
     struct blob *copy = NULL;
@@ -580,14 +584,14 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
     struct slice key = at->key, stored = at->stored, unused;
     uint64_t most = key.size > KEY_SEGMENT_SIZE ? 0 : *steps;
     uint64_t waited_us = 0;
-    bool is_past = false;
+    bool has_overshot = false;
     int code = 0;
     ASSERT(cursor->positioned);
     for (*steps = 0; *steps < most && waited_us == 0; ++*steps) {
         code = table_cursor_step(at, false);
-        is_past = code != 0 || at->key.size > KEY_SEGMENT_SIZE ||
-                  (bound.size > 0 && slice_compare(at->key, bound) >= 0);
-        if (is_past)
+        has_overshot = code != 0 || at->key.size > KEY_SEGMENT_SIZE ||
+                       (bound.size > 0 && slice_compare(at->key, bound) >= 0);
+        if (has_overshot)
             break;
         bool is_new_page = (uintptr_t)at->key.data / PAGE_BYTES != (uintptr_t)key.data / PAGE_BYTES;
         if (is_new_page) {
@@ -605,10 +609,9 @@ static enum err state_skip(struct state_cursor *cursor, struct slice bound, uint
     state->base.waited_us += waited_us;
     bool verifies = *steps > 0 && !parts_is_id(stored);
     enum err err = verifies ? load(state, cursor->table, key, stored, NULL, &unused) : OK;
-    /* `key` is the last row that may be skipped.  If `is_past` is set, the cursor has already moved
-     * one step beyond it: to a row at or after `bound`, to a key longer than KEY_SEGMENT_SIZE, or
-     * off the end of the table.  Move the cursor back to `key`. */
-    if (err == OK && is_past && (code == 0 || code == MDB_NOTFOUND))
+    /* The cursor must end on `key`, the last row that the loop above accepted.  If the loop stepped
+     * one row too far, or off the end of the table, move the cursor back. */
+    if (err == OK && has_overshot && (code == 0 || code == MDB_NOTFOUND))
         code = code == 0 ? table_cursor_step(at, true) : table_cursor_seek(at, key, false);
     if (code == MDB_NOTFOUND || (code == 0 && !slice_equal(at->key, key)))
         code = MDB_CORRUPTED;

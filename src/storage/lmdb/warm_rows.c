@@ -1,6 +1,10 @@
-/* warm_rows.c - a hash table of the rows that were recently found in the page cache.  It stores
- * only a hash of each key.  A collision can make a row seem cached when it is not, but that costs
- * only one wait for the disk. */
+/* warm_rows.c - remembers which rows were recently in the page cache.
+ *
+ * A get on the event loop should not wait for the disk, so it first asks the kernel whether its row
+ * is cached.  For a row that is remembered here, the get skips that system call.
+ *
+ * Only a hash of each key is stored, so a collision can make a row seem cached.  The event loop
+ * then merely waits for the disk once. */
 #include "warm_rows.h"
 
 #include <holdfast/checksum.h>

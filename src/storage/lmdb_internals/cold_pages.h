@@ -20,9 +20,9 @@ struct cold_search {
     unsigned depth;
 };
 
-/* Prepares searches in the named database.  `map` is the address of LMDB's map.  If `map` is NULL,
- * the searches find no pages.  The returned struct must not outlive `txn`, and does not reflect
- * changes that `txn` has made. */
+/* Returns the handle with which the functions below locate leaf pages of `database`.  `map` is the
+ * address of LMDB's map; with NULL, they find no pages.  The handle must not outlive `txn`, and
+ * does not reflect changes that `txn` has made. */
 struct cold_search cold_search_in(const void *map, MDB_txn *txn, const char *database);
 /* Stores up to `most` addresses in `leaves`: that of the leaf page where `key` belongs, and those
  * of the following leaves under the same branch page.  Returns how many it has stored. */

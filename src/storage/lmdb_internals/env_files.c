@@ -23,9 +23,10 @@ int env_files_allocate_lock(const char *path, const char *name)
         return errno == EEXIST ? 0 : errno;
     int code = fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, LOCK_FILE_BYTES) != 0 ? errno : 0;
     close(fd);
-    if (code != ENOSPC && code != EDQUOT && code != EFBIG)
-        /* Either fallocate succeeded, or it failed for a reason other than lack of space.  If the
-         * file system does not support fallocate, the lock file just stays sparse. */
+    /* Only a lack of space is an error.  On a file system without fallocate, the lock file just
+     * stays sparse. */
+    bool lacks_space = code == ENOSPC || code == EDQUOT || code == EFBIG;
+    if (!lacks_space)
         return 0;
     files_remove(&(int){ 0 }, path, name);
     return code;
@@ -44,13 +45,12 @@ int env_files_close_on_exec(MDB_env *env)
         return errno;
     DIR *all = opendir("/proc/self/fd");
     if (all == NULL)
-        /* Without /proc, we cannot find LMDB's second descriptor of the data file.  Child processes
-         * then inherit it, which is harmless. */
+        /* Without /proc, the data file's other descriptor cannot be found, and child processes
+         * inherit it.  That leak is too minor to fail for. */
         return 0;
     while (code == 0 && (entry = readdir(all)) != NULL) {
-        /* Most of these descriptors belong to other threads, which may be opening or closing them
-         * right now.  So do not call fstat on a descriptor itself, but look at its entry in
-         * /proc. */
+        /* Stat the entry in /proc, not the descriptor.  Another thread may be opening or closing
+         * the descriptor, and ThreadSanitizer would report an fstat on it as a race. */
         bool is_data_file = fstatat(dirfd(all), entry->d_name, &other, 0) == 0 &&
                             other.st_ino == data_file.st_ino && other.st_dev == data_file.st_dev;
         if (is_data_file && fcntl(atoi(entry->d_name), F_SETFD, FD_CLOEXEC) != 0)

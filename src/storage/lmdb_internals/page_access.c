@@ -21,15 +21,15 @@ uint32_t page_capacity(uint32_t page_size)
     return page_size - PAGE_HEADER_SIZE;
 }
 
-/* `key` points into LMDB's memory map, so rounding its address down to a system page gives the
- * start of its leaf page.  That works only if the file's page size equals the system's.  A file
- * from another machine may have another page size, and the function then returns 0. */
 uint32_t page_count_rest(MDB_txn *txn, const void *key, size_t key_max, struct slice *last)
 {
     size_t page_size = (size_t)getpagesize(), left;
     MDB_stat stat;
+    /* The address rounding below works only if LMDB's page size equals this machine's.  A file from
+     * another machine may have a different one. */
     if (mdb_env_stat(mdb_txn_env(txn), &stat) != 0 || stat.ms_psize != page_size)
         return 0;
+    /* `key` points into LMDB's map, so rounding its address down gives its leaf page. */
     const struct page *page = (const void *)((uintptr_t)key & ~(page_size - 1));
     if (page->flags != PAGE_LEAF || page->lower < PAGE_HEADER_SIZE || page->lower > page_size)
         return 0;

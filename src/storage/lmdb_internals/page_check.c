@@ -144,14 +144,15 @@ static int compare(const struct walk *walk, const struct key *a, const unsigned 
 }
 
 /* Checks that the keys of a tree are visited in ascending order, and remembers `key` for the next
- * call.  `branch` is true if `key` comes from a branch page.  Two keys in a row may be equal only
- * if the first is from a branch page, because the first key of its subtree may repeat it. */
+ * call.  `branch` is true if `key` comes from a branch page. */
 static bool check_key_order(struct walk *walk, const unsigned char *key, size_t size, bool branch)
 {
     if (size == 0 || ((walk->recorded.flags & MDB_INTEGERKEY) && size != sizeof(uint64_t)))
         return false;
     int order = walk->last.size > 0 ? compare(walk, &walk->last, key, size) : -1;
-    if (order > 0 || (order == 0 && !walk->branched))
+    /* A key from a branch page may appear again as the smallest key of the subtree below it. */
+    bool may_repeat = walk->branched;
+    if (order > 0 || (order == 0 && !may_repeat))
         return false;
     walk->branched = branch;
     walk->last.size = size;

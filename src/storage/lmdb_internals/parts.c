@@ -1,14 +1,17 @@
-/* parts.c - stores a large record as several LMDB rows, called parts.  The record is cut into parts
- * of one page each.  What is left over is cut into small parts that share leaf pages.
+/* parts.c - stores a large record as several LMDB rows, called parts.  Most parts fill one overflow
+ * page each.  The rest of the record is cut into small parts that share leaf pages.
  *
- * A part's key is the record's id, followed by the bitwise complement of the number of bytes that
- * remain from this part on.  So the parts sort in order, the first key gives the record's size, and
- * a missing part is noticed.  With pages of 4 KiB, a record of 8,800 bytes is stored as:
+ * For example, with pages of 4 KiB, a record of 8,800 bytes may be stored as:
  *
- *       id ~8800 -> 4080 bytes      a page of its own
- *       id ~4720 -> 4080 bytes      another page, anywhere in the file
- *       id ~640  ->  500 bytes      as much as still fits into the last leaf
- *       id ~140  ->  140 bytes
+ *       key          value
+ *       id, ~8800    4080 bytes, in an overflow page
+ *       id, ~4720    4080 bytes, in another overflow page
+ *       id, ~640      500 bytes, which fill up a partly used leaf page
+ *       id, ~140      140 bytes, in a new leaf page
+ *
+ * The number in a key says how many bytes of the record are left.  So the first key gives the
+ * record's size, and a missing part is noticed.  The number's bits are inverted (~), so that the
+ * parts sort in the right order.
  *
  * A new record gets the highest id, so its parts are appended to the database.  That saves space:
  * on an append, LMDB starts a new leaf page instead of splitting a full one in half. */
@@ -30,10 +33,6 @@ enum {
     /* An LMDB node (one key and value in a page) has a header and a key.  It also takes 2 bytes for
      * its offset in the page, and up to 1 byte of padding. */
     PART_OVERHEAD = NODE_HEADER_SIZE + PART_KEY_SIZE + 3,
-    /* The fraction 1/8 of a page is used for two limits.  If we do not know how full the last leaf
-     * page is, a part that is added to that page takes at most 1/8 of it.  And a part gets a whole
-     * page only if it wastes at most 1/8 of that page. */
-    SMALL_PARTS_PER_PAGE = 8,
 };
 
 static bool belongs_to(struct slice key, const void *id)
@@ -53,33 +52,35 @@ static bool is_in_leaf(struct slice key, struct slice part)
 
 /* ---- Writing */
 
-/* Returns the size of the record's next part, given that `remaining` bytes of the record are left.
+/* A large record is stored as several LMDB rows, called parts.  Returns the size of the next part,
+ * given that `remaining` bytes of the record are left.
  *
- * If those bytes fill at least 7/8 of a page, the part gets a page of its own.  Otherwise the part
- * is appended to the database's last leaf page, and is cut to fit the space that is left there.
- *
- * `leaf_used` is our estimate of the bytes used in that leaf page, because LMDB does not report the
- * number.  It is 0 (unknown) until the transaction has started a new leaf page.  While it is 0, a
- * part in a leaf page takes at most an eighth of the page. */
+ * `leaf_used` estimates the bytes used in the database's last leaf page, or is 0 if unknown. */
 static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
 {
     size_t capacity = page_size - PAGE_HEADER_SIZE;
-    size_t eighth = capacity / SMALL_PARTS_PER_PAGE;
-    if (remaining >= capacity - eighth)
+    size_t waste_max = capacity / 8;
+    bool fills_overflow_page = remaining >= capacity - waste_max;
+    if (fills_overflow_page)
         return MIN(remaining, capacity);
     /* The part goes into a leaf page.  It may take at most half of the page, counting its key and
      * header, or LMDB would move it to an overflow page. */
-    size_t node_max = leaf_used == 0 ? eighth : capacity / 2;
+    size_t node_max = capacity / 2;
+    /* If the part is larger than the free space in the last leaf page, LMDB starts a new page, and
+     * that space is wasted.  So if the free space is unknown, write at most `waste_max` bytes. */
+    bool is_free_space_unknown = leaf_used == 0;
+    if (is_free_space_unknown)
+        node_max = waste_max;
     bool leaf_has_space = leaf_used + 2 * PART_OVERHEAD < capacity;
     if (leaf_has_space)
         node_max = MIN(node_max, capacity - leaf_used);
     return MIN(remaining, node_max - PART_OVERHEAD);
 }
 
-/* Updates the estimate of how full the last leaf page is, after a part of `size` bytes was
- * appended.  The caller passes the statistics from before the append in *stat, and this function
- * refreshes them. */
-static void note_part(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t size)
+/* Call after appending a value of `size` bytes to `dbi`.  Updates our estimate of how full the last
+ * leaf page is, which LMDB does not report.  *stat must hold the statistics from before the append,
+ * and is refreshed. */
+static void update_leaf_used(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t size)
 {
     size_t leaves = stat->ms_leaf_pages;
     /* A large part is stored in an overflow page, and the leaf holds only that page's number. */
@@ -92,9 +93,9 @@ static void note_part(struct lmdb_txn *txn, MDB_dbi dbi, MDB_stat *stat, size_t 
         txn->parts.leaf_used += node;
 }
 
-/* Copies `size` bytes to `out` from consecutive slices of an array, starting with the slice *piece.
- * Returns the last slice that was copied from, trimmed so that it holds only the bytes not yet
- * copied. */
+/* Moves `size` bytes from an array of slices to `out`.  `piece` points to the slice to start with.
+ * Returns the slice at which the next call must continue, after modifying it to skip the bytes
+ * already copied. */
 static struct slice *gather(struct slice *piece, unsigned char *out, size_t size)
 {
     for (; piece->size < size; piece++) {
@@ -126,7 +127,7 @@ void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t
         if (out == NULL)
             return;
         pieces = gather(pieces, out, n);
-        note_part(txn, dbi, &stat, n);
+        update_leaf_used(txn, dbi, &stat, n);
         size -= n;
     }
 }
@@ -201,8 +202,8 @@ static bool move(MDB_cursor *cursor, const void *id, MDB_cursor_op op, MDB_val *
 }
 
 /* Asks the kernel to read ahead the overflow pages of the record `id`, with one request for each
- * run of adjacent pages.  The loop does not block on reading those pages itself: it needs only
- * their addresses, which LMDB's cursor returns without touching the pages. */
+ * run of adjacent pages.  This function does not wait for those pages: LMDB's cursor returns their
+ * addresses without touching them. */
 static void request_pages(MDB_cursor *cursor, const void *id, struct readahead *readahead)
 {
     MDB_val key, part;

@@ -33,14 +33,14 @@ void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t
                  unsigned char id[PARTS_ID_SIZE]);
 void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 
-/* Finds the few records that remain between two deleted records.  For example, if this transaction
- * has deleted record 10 and now deletes record 13, the function finds 11 and 12.  Those records
- * keep a mostly empty leaf page in use.  The caller can free the page by moving them to the end of
- * the database.
+/* Call this after deleting the record `id`.  Finds the records between `id` and the `id` of the
+ * previous call in `txn`.  For example, after the deletes of 10 and 13, it finds 11 and 12.
  *
- * Call this after deleting the record `id`, which held a row of TABLE_REVISIONS.  Stores the ids of
- * the remaining records in `out`, and returns their number.  Returns 0 if there are more than
- * PARTS_STRANDED_MAX of them, or if one of them has a page of its own. */
+ * Such *stranded* records may keep an almost empty leaf page in use.  The caller can free that page
+ * by moving them to the end of the database.
+ *
+ * Stores their ids in `out`, and returns their number.  Returns 0 if they are too costly to move:
+ * there are more than PARTS_STRANDED_MAX, or one of them uses an overflow page. */
 size_t parts_find_stranded(struct lmdb_txn *txn, MDB_dbi dbi, const void *id,
                            unsigned char out[PARTS_STRANDED_MAX][PARTS_ID_SIZE]);
 

@@ -119,8 +119,6 @@ static void request_leaves(const uintptr_t *leaves, unsigned from, unsigned to)
     }
 }
 
-/* The number of leaf pages to read ahead grows with the number that the scan has already passed.
- * So a short scan causes few needless disk reads. */
 void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn *txn,
                     enum state_table table, struct slice key)
 {
@@ -132,6 +130,8 @@ void readahead_scan(struct leaf_scan *scan, const struct state_env *env, MDB_txn
     scan->page = page;
     if (scan->ahead > 0)
         scan->ahead--;
+    /* The longer the scan has run, the further we read ahead.  So a short scan causes few needless
+     * disk reads. */
     unsigned wanted = MIN(LEAVES_AHEAD_PER_LEAF * scan->passed, SCAN_LEAVES_MAX);
     /* `scan->ahead` is the number of leaf pages after the cursor that are already prefetched.  Wait
      * until that number falls below half of `wanted`, so that the pages are requested in

@@ -15,9 +15,9 @@
 
 #include <lmdb.h>
 
-/* Call with the state's size, `used_bytes`.  Above half of the process's memory limit, this sets
- * env->exceeds_memory and turns the kernel's readahead off.  Below 40 %, it clears the flag and
- * turns readahead back on.  `txn` must be read-only. */
+/* Turns the kernel's readahead off, and sets env->exceeds_memory, if the state's size `used_bytes`
+ * is above 50 % of the process's memory limit.  Undoes both once the size is below 40 % of that
+ * limit.  `txn` must be read-only. */
 void readahead_adjust(struct state_env *env, MDB_txn *txn, uint64_t used_bytes);
 
 /* Call the functions below only while env->exceeds_memory is set.  None of them waits for the disk.
@@ -27,7 +27,8 @@ struct readahead {
     /* Two addresses in LMDB's map: `at` is the end of the last row that was read, and `requested`
      * is the end of the pages that the kernel has been asked to read ahead. */
     uintptr_t at, requested;
-    /* The length, in pages, of the current run of reads in nearly ascending order. */
+    /* How many times in a row the reads have advanced to a nearby later page of the file.  A jump
+     * to a distant address resets the count to 0. */
     unsigned pages;
 };
 

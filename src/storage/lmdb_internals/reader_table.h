@@ -21,7 +21,6 @@ long reader_own_id(void);
  * process's pid in our pid namespace, or to 0 if the process is not visible in that namespace. */
 bool reader_find_process(MDB_env *env, long id, long *pid);
 
-/* One occupied slot of the reader table. */
 struct reader_slot {
     /* The id under which LMDB lists the reader's process.  A Holdfast process uses a random number
      * (its reader_own_id).  Another program, such as mdb_stat, uses its pid. */
@@ -31,8 +30,9 @@ struct reader_slot {
     size_t transaction;
 };
 
-/* Calls `fn` for each occupied slot of the reader table, including this process's slots. */
 typedef void reader_slot_fn(void *arg, const struct reader_slot *slot);
+
+/* Calls `fn` for each occupied slot of the reader table, including this process's slots. */
 void reader_table_visit(MDB_env *env, reader_slot_fn *fn, void *arg);
 
 #endif

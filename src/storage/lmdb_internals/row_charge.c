@@ -1,6 +1,6 @@
-/* row_charge.c - computes the *charge* of a row: the most that the row adds to the pages in use in
- * the state's file.  The charge is the row's size, plus its share of the space that LMDB leaves
- * empty in pages, plus its share of the B-tree's branch pages.
+/* row_charge.c - estimates the worst-case disk usage of a row, in bytes.  This is called the row's
+ * *charge*.  It is the row's size, plus its share of the empty space in LMDB's pages, plus its
+ * share of the B-tree's branch pages.
  *
  * For example, a row of 100 bytes that is appended to its table costs about 110, because LMDB fills
  * those pages.  Inserted in the middle it costs about 220, because a split leaves pages half empty.
@@ -25,13 +25,13 @@ enum {
     /* The bytes that LMDB adds to each row (a "node" in its terms): the node's header, a 2-byte
      * offset in the page, and a byte of padding. */
     NODE_OVERHEAD = NODE_HEADER_SIZE + 3,
-    /* When rows are appended to a table, LMDB leaves an unused gap at the end of each page.  We
-     * assume a gap of this size, and spread its cost over the rows of the page. */
-    SHARED_GAP_BYTES = 240,
-    /* The combined size of the two optional fields in a row of TABLE_REVISIONS: a lease id, and a
-     * link to the key's previous change.  Callers count both fields even for a row that lacks them.
-     * A row can therefore be this much smaller than its caller says. */
-    OPTIONAL_BYTES = 20,
+    /* The space that we assume to be unused at the end of each page, because the next appended row
+     * did not fit. */
+    ASSUMED_GAP_BYTES = 240,
+    /* The most by which the `value_size` given to state_row_charge can exceed the real size.  It
+     * always includes two fields that a row of TABLE_REVISIONS may lack: a lease id, and a link to
+     * the key's previous change. */
+    OPTIONAL_FIELDS_BYTES = 20,
 };
 
 /* Returns `bytes`, the space that a row takes in leaf pages, plus the row's share of the B-tree's
@@ -46,32 +46,28 @@ static uint64_t with_branches(uint64_t bytes, size_t key_size)
     return bytes + howmany(bytes * branch_bytes_per_page, PAGE_BYTES);
 }
 
-/* Returns the worst-case disk usage (the "charge") of a row that is appended at the end of its
- * table.
- *
- * When a row does not fit into the last page, LMDB starts a new page and leaves a gap in the old
- * one.  The gap can be almost as large as that row.  We assume that every page has a gap of
- * SHARED_GAP_BYTES, and spread that cost over all rows.  A row larger than SHARED_GAP_BYTES can
- * leave a larger gap, and is charged for the excess itself. */
+/* Returns the worst-case disk usage of a row that is appended at the end of its table.  When a row
+ * does not fit into the last page, LMDB starts a new page and leaves a gap in the old one.  The
+ * result includes the row's share of those gaps. */
 static uint64_t append_charge(size_t key_size, size_t value_size)
 {
     uint64_t node = NODE_OVERHEAD + key_size + value_size;
-    uint64_t with_own_gap = node + saturating_sub(node, SHARED_GAP_BYTES);
-    uint64_t filled_per_page = USABLE_BYTES - SHARED_GAP_BYTES;
+    /* A row can leave a gap almost as large as itself.  It pays alone for the part of that gap that
+     * exceeds ASSUMED_GAP_BYTES. */
+    uint64_t with_own_gap = node + saturating_sub(node, ASSUMED_GAP_BYTES);
+    /* All rows of a page share the cost of the first ASSUMED_GAP_BYTES of its gap. */
+    uint64_t filled_per_page = USABLE_BYTES - ASSUMED_GAP_BYTES;
     return with_branches(howmany(with_own_gap * PAGE_BYTES, filled_per_page), key_size);
 }
 
-/* Returns the most bytes that a row can add to the file (its "charge"), if the row is inserted
- * between other rows.
- *
- * Insertions split pages, which leaves the pages partly empty, and each row is charged a share of
- * the empty space.  In the worst case, a split leaves a page with half a page of rows, less one
- * row.  So a small row costs about twice its size.  A large row may end up alone, and then costs a
- * whole page. */
+/* Returns the worst-case disk usage of a row that is inserted between other rows.  Page splits
+ * leave pages partly empty, so the result includes the row's share of that empty space. */
 static uint64_t insert_charge(size_t key_size, size_t value_size)
 {
     uint32_t node = (uint32_t)(NODE_OVERHEAD + key_size + value_size);
     uint32_t half_page = USABLE_BYTES / 2;
+    /* A page is emptiest just after a split.  It is then about half full, but may fall short of the
+     * half by one row.  It always keeps at least one row. */
     uint32_t filled_per_page = node < half_page / 2 ? half_page - node : node;
     return with_branches(howmany(node * PAGE_BYTES, filled_per_page), key_size);
 }
@@ -93,34 +89,41 @@ static uint64_t parts_charge(uint64_t size)
     return size + size / PAGES_DIVISOR + largest_remainder / REMAINDER_DIVISOR + LAST_PART_BYTES;
 }
 
+/* Returns the worst-case disk usage of one LMDB row.
+ *
+ * A large value is moved out of its row into the database `parts`, together with a header and a
+ * copy of the whole key.  `record_size` is the total size of those three. */
+static uint64_t lmdb_row_charge(bool is_appended, size_t key_size, size_t value_size,
+                                size_t record_size)
+{
+    uint64_t (*row_charge)(size_t, size_t) = is_appended ? append_charge : insert_charge;
+    size_t row_size = key_size + value_size;
+    if (row_size <= STATE_WHOLE_ROW_MAX)
+        return row_charge(key_size, value_size);
+
+    uint64_t if_in_parts = parts_charge(record_size) + row_charge(key_size, PARTS_ID_SIZE);
+    /* `row_size` counts optional fields that the row may lack.  Without them, the row may be small
+     * enough to be stored whole. */
+    bool may_be_whole = row_size <= STATE_WHOLE_ROW_MAX + OPTIONAL_FIELDS_BYTES;
+    uint64_t if_whole = may_be_whole ? row_charge(key_size, STATE_WHOLE_ROW_MAX - key_size) : 0;
+    return MAX(if_in_parts, if_whole);
+}
+
 uint64_t state_row_charge(enum state_table table, size_t key_size, size_t value_size)
 {
-    size_t stored = value_size + value_overhead(table);
-    size_t record = LEAF_HEADER_SIZE + key_size + stored;
-    bool is_long = key_size > KEY_SEGMENT_SIZE;
-    uint64_t for_links = 0;
-    if (is_long) {
-        /* A long key is split into segments, and each segment is the key of one LMDB row
-         * (long_keys.h).  All rows but the last only link to the next row; `for_links` is their
-         * charge.  The last row's value is the whole record, with the full key and the value.  The
-         * code after this block charges for that last row. */
-        size_t links = (key_size - 1) / KEY_SEGMENT_SIZE;
-        for_links =
-            links * insert_charge(KEY_PREFIX_ID_SIZE + KEY_SEGMENT_SIZE + 1, KEY_PREFIX_ID_SIZE);
-        key_size = KEY_PREFIX_ID_SIZE + key_size - links * KEY_SEGMENT_SIZE;
-        stored = record;
+    size_t stored_value_size = value_size + value_overhead(table);
+    size_t record_size = LEAF_HEADER_SIZE + key_size + stored_value_size;
+    if (key_size <= KEY_SEGMENT_SIZE) {
+        bool is_appended = table == TABLE_REVISIONS;
+        return lmdb_row_charge(is_appended, key_size, stored_value_size, record_size);
     }
-    bool is_appended = table == TABLE_REVISIONS && !is_long;
-    uint64_t (*row_charge)(size_t, size_t) = is_appended ? append_charge : insert_charge;
-    if (key_size + stored <= STATE_WHOLE_ROW_MAX)
-        return for_links + row_charge(key_size, stored);
 
-    uint64_t if_cut = parts_charge(record) + row_charge(key_size, PARTS_ID_SIZE);
-    /* The size that the caller has passed may be up to OPTIONAL_BYTES too high, because it includes
-     * fields that the row may lack.  So a row that seems just larger than STATE_WHOLE_ROW_MAX may
-     * in fact be stored whole instead of in parts.  That can take more space, so use the higher of
-     * the two estimates. */
-    bool may_be_whole = key_size + stored <= STATE_WHOLE_ROW_MAX + OPTIONAL_BYTES;
-    uint64_t if_whole = may_be_whole ? row_charge(key_size, STATE_WHOLE_ROW_MAX - key_size) : 0;
-    return for_links + MAX(if_cut, if_whole);
+    /* A long key is split into segments, with one LMDB row for each (long_keys.h).  Every row but
+     * the last holds only a link to the next row.  The last row holds the full key and the
+     * value. */
+    size_t links = (key_size - 1) / KEY_SEGMENT_SIZE;
+    uint64_t link_bytes =
+        links * insert_charge(KEY_PREFIX_ID_SIZE + KEY_SEGMENT_SIZE + 1, KEY_PREFIX_ID_SIZE);
+    size_t last_key_size = KEY_PREFIX_ID_SIZE + key_size - links * KEY_SEGMENT_SIZE;
+    return link_bytes + lmdb_row_charge(false, last_key_size, record_size, record_size);
 }

@@ -1,7 +1,7 @@
-/* memory_disk.c - the contents of a simulated disk: the log, its `meta` rows and the state's
- * tables.  Entries and values have the same bytes as in LMDB, so the same checksums detect a
- * flipped bit.  In tests, tests/storage/memory_faults.c controls when jobs are written and what a
- * crash loses. */
+/* memory_disk.c - the contents of a simulated disk: the Raft log, the node's metadata and the
+ * state's tables.  Entries and values have the same bytes as in LMDB, so the same checksums detect
+ * a flipped bit.  In tests, tests/storage/memory_faults.c controls when writes reach this disk, and
+ * which of them a crash loses. */
 #include "memory_disk.h"
 
 #include "../meta_rows.h"

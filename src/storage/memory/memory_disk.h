@@ -49,7 +49,8 @@ struct memory_incoming {
 
 struct memory_file {
     uint64_t allocated_bytes;
-    /* The page size that the store reports.  The node sizes its space reserves in pages. */
+    /* The page size that the store reports.  The node uses it to compute how much space to
+     * reserve. */
     uint32_t page_bytes;
 };
 
@@ -74,11 +75,10 @@ struct memory_disk {
     raft_id vote;
     struct meta_put *meta;
     uint32_t n_meta;
-    /* Lets tests see what the last installation of a snapshot erased.  `last` was the log's last
-     * entry before the installation.  `aside` says what the node asked the store to keep a copy of:
-     * nothing, the log entries, or the log entries and the old state. */
+    /* For tests: describes the log that was erased when a snapshot was last installed. */
     struct {
-        struct raft_position last;
+        struct raft_position last; /* The last entry of that log. */
+        /* Says which of the erased data a real disk would have saved for the operator. */
         struct set_aside aside;
     } erased;
 

@@ -180,9 +180,8 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
         return create_snapshot(store, job);
     case SNAPSHOT_READ:
         return read_chunk(store, job);
-    /* SNAPSHOT_SPOOL asks to move a snapshot that is read directly from the state (`streamed`) to a
-     * temporary file.  This store streams a snapshot only when its disk is full, so there is never
-     * space for that file. */
+    /* SNAPSHOT_SPOOL copies an outgoing snapshot to a temporary file.  The node submits this job
+     * only if the simulated disk was full when the snapshot was created, so report a full disk. */
     case SNAPSHOT_SPOOL:
         return ERR_NO_SPACE;
     case SNAPSHOT_DROP:
@@ -252,9 +251,9 @@ static void snapshot_drain(struct snapshot_store *base, snapshot_done_fn *done, 
     }
 }
 
-/* Releases the bytes of the reads and writes that will never be delivered.  The jobs themselves
- * belong to their submitter. */
-static void free_bytes(struct job_list *jobs)
+/* Empties `jobs` without calling any callback, and releases the jobs' buffers.  The jobs themselves
+ * are not freed, because their submitter owns them. */
+static void drop_jobs(struct job_list *jobs)
 {
     struct job_link *link;
     while ((link = job_list_pop(jobs)) != NULL) {
@@ -270,8 +269,8 @@ void snapshot_memory_crash(struct snapshot_memory *store)
 {
     for (unsigned i = 0; i < SNAPSHOT_FILES_MAX; i++)
         blob_unref(store->outgoing[i].bytes);
-    free_bytes(&store->unwritten);
-    free_bytes(&store->done);
+    drop_jobs(&store->unwritten);
+    drop_jobs(&store->done);
     free(store);
 }
 

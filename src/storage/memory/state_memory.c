@@ -1,5 +1,6 @@
 /* state_memory.c - the state store on a simulated disk.  It behaves like state_lmdb.c, but has no
- * thread.  The tables keep only one version, so writes wait while a read is open. */
+ * thread.  Unlike LMDB, it changes its tables in place, so writes wait while a read transaction is
+ * open. */
 #include "../value_checksum.h"
 #include "memory_disk.h"
 

@@ -1,5 +1,5 @@
-/* snapshot_file.c - verifies a backup file or a state's LMDB file, and reads its contents directly
- * from that file. */
+/* snapshot_file.c - verifies a backup file or a state's LMDB file, and opens it as a read-only
+ * state store.  The file is mapped into memory, so its rows are not copied. */
 #include <holdfast/snapshot_file.h>
 
 #include "../lmdb/lmdb_env.h"
@@ -22,10 +22,14 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-/* A backup taken through etcd's API has a SHA-256 hash after its stream of rows.  The stream's
- * length is a multiple of ROW_STREAM_ALIGNMENT.  So a file has the hash if its size, modulo that
- * alignment, is ETCD_HASH_SIZE. */
+/* A backup taken through etcd's API has a SHA-256 hash after its stream of rows. */
 enum { ETCD_HASH_SIZE = 32 };
+
+static bool seems_to_end_with_hash(size_t file_size)
+{
+    /* The stream of rows alone is always a multiple of ROW_STREAM_ALIGNMENT bytes long. */
+    return file_size % ROW_STREAM_ALIGNMENT == ETCD_HASH_SIZE;
+}
 
 static enum err add_row(void *arg, const struct stream_row *row)
 {
@@ -39,15 +43,15 @@ static enum err open_stream(struct snapshot_file *file, struct verifier *verifie
 {
     struct stream_reader reader;
     size_t size = file->map_bytes;
-    if (size % ROW_STREAM_ALIGNMENT == ETCD_HASH_SIZE)
+    bool seems_to_have_hash = seems_to_end_with_hash(size);
+    if (seems_to_have_hash)
         size -= ETCD_HASH_SIZE;
     file->store = stream_view_new();
     stream_reader_init(&reader, verifier, add_row, file);
     enum err err = row_decoder_feed(&reader.decoder, slice_of(file->map, size));
-    /* The last 32 bytes were skipped above if the file's size suggested that they are etcd's
-     * SHA-256.  But a truncated file can have such a size by chance, and then the stream has not
-     * ended.  In that case decode those bytes too, so that the error reports the right offset. */
-    if (err == OK && size < file->map_bytes && !reader.decoder.ended)
+    /* If the decoder expects more, the file is truncated, and its last ETCD_HASH_SIZE bytes are row
+     * data after all.  Decode them too, so that the error reports the right offset. */
+    if (err == OK && seems_to_have_hash && !reader.decoder.ended)
         err = row_decoder_feed(&reader.decoder, slice_of((char *)file->map + size, ETCD_HASH_SIZE));
     err = state_stream_end(&reader, err);
     progress_line_clear();

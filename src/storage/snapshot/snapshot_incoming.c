@@ -2,8 +2,9 @@
  * new state file.
  *
  * A transfer can resume after a restart, although its byte offset is not recorded.  The restarted
- * process finds the offset by encoding the rows in the new file again.  This works because the file
- * is committed only at the end of a block, and equal rows always encode to equal bytes.
+ * process encodes the rows in the new file again, and the length of that encoding is the offset.
+ * This works because the file is committed only at the end of a block, and equal rows always encode
+ * to equal bytes.
  *
  * The checksum of each block also depends on all earlier blocks.  So if the next block that arrives
  * has the expected checksum, the stored rows have survived the restart unchanged. */
@@ -79,15 +80,19 @@ static enum err discard(struct incoming *in, enum err err, const char *why)
 
 /* ---- Beginning or resuming a transfer */
 
+/* An interrupted transfer loses the decoder's state.  To rebuild that state, resume() reads the
+ * rows already stored in the incoming file, and encodes them as a stream again.  This callback
+ * feeds each piece of that stream to a new decoder. */
 static enum err replay_piece(void *arg, struct slice piece, const struct stream_row *first)
 {
     struct incoming *in = arg;
-    if (first == NULL && in->size > 0 && !in->progress.verified) {
-        /* resume() restores the decoder's state by encoding the rows that were received before a
-         * restart, and feeding them to the decoder.  This piece is the end-of-snapshot trailer that
-         * the encoder adds after those rows.  Drop it, because the sender has more rows to send. */
+    bool is_header_or_trailer = first == NULL;
+    bool is_trailer = is_header_or_trailer && in->size > 0;
+    bool has_all_rows = in->progress.verified;
+    /* Skip the stream's trailer if rows are still missing.  After a trailer, the decoder would
+     * accept no more rows. */
+    if (is_trailer && !has_all_rows)
         return OK;
-    }
     in->size += piece.size;
     return row_decoder_feed(&in->reader.decoder, piece);
 }
@@ -120,14 +125,9 @@ static bool resume(struct incoming *in, const struct snapshot_job *job)
     return err == OK && in->size <= job->info.size;
 }
 
-/* Discards the node's current state, so that the incoming snapshot fits on the disk after a
- * restart.  Returns false, and keeps the state, if the job forbids discarding it or the snapshot
- * would still not fit.
- *
- * The state's data file is only renamed here, and the next startup frees its blocks.  Deleting the
- * file now would free nothing, because this process still reads it.  A rename is atomic and needs
- * no disk space.  The new name also tells the next startup that the state was discarded rather than
- * damaged. */
+/* Marks the node's current state for deletion at the next startup, to make room for the incoming
+ * snapshot.  Returns false, and keeps the state, if the job forbids this or the snapshot would
+ * still not fit. */
 static bool discard_state(const struct incoming *in, const struct snapshot_job *job,
                           uint64_t needed, uint64_t map)
 {
@@ -136,16 +136,18 @@ static bool discard_state(const struct incoming *in, const struct snapshot_job *
     if (!job->may_discard_state || files_join(file, path, STATE_DIRECTORY "/data.mdb") != 0 ||
         files_join(discarded, path, DISCARDED_FILE) != 0)
         return false;
+    /* Only rename the file.  Deleting it would free nothing while this process has it open.  A
+     * rename is atomic and needs no disk space.  The new name tells the next startup that the state
+     * was discarded rather than damaged. */
     return needed <= allocation_max_snapshot(path, map, files_unshared_bytes(file)) &&
            rename(file, discarded) == 0;
 }
 
 /* Checks that the snapshot fits on the disk and in LMDB's map.
  *
- * The snapshot is stored next to the node's current state, and the disk may be too small for both.
- * Deleting rows would not help, because an LMDB file never shrinks.  In that case this function may
- * discard the state's whole file and end the process.  The next start frees the file's blocks, and
- * fetches a snapshot again. */
+ * If it would fit only in place of the node's outdated state, and `job->may_discard_state` is set,
+ * this function discards that state and exits.  The exit is needed because an open file's space
+ * cannot be freed.  The restarted node fetches a snapshot again. */
 static enum err check_space(const struct incoming *in, const struct snapshot_job *job)
 {
     const struct snapshot_info *info = &job->info;
@@ -158,6 +160,8 @@ static enum err check_space(const struct incoming *in, const struct snapshot_job
         files_free_now();
     if (needed <= allocation_max_snapshot(path, map, 0))
         return OK;
+    /* Try to make room by giving up the current state's whole file.  Deleting rows would not help,
+     * because an LMDB file never shrinks. */
     if (!discard_state(in, job, needed, map)) {
         bool exceeds_map = needed > allocation_max_snapshot(path, map, INT64_MAX);
         return lmdb_err(exceeds_map ? MDB_MAP_FULL : ENOSPC);
@@ -233,15 +237,14 @@ enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes
     return err == OK ? OK : discard(in, state_stream_end(&in->reader, err), in->verifier.fault);
 }
 
-/* Checks that the state machine can load the received state.
- *
- * Opening the state here also makes LMDB create lock.mdb in the snapshot's folder.  The
- * installation needs that file later, and so cannot fail for lack of disk space to create it. */
+/* Checks that the state machine can load the received state. */
 static enum err try_loading(struct incoming *in)
 {
     char path[ENV_PATH_MAX], message[STORAGE_MESSAGE_MAX];
     struct state_env *env;
     files_join(path, in->directory->path, INCOMING_DIRECTORY);
+    /* This call also creates LMDB's lock.mdb.  If that were left to the snapshot's installation, a
+     * full disk could make the installation fail. */
     enum err err =
         state_env_open(path, in->map_bytes, in->directory->identity.cluster, &env, message);
     if (err != OK)

@@ -30,8 +30,6 @@ struct incoming {
     struct snapshot_progress progress;
 };
 
-/* These functions carry out the jobs SNAPSHOT_BEGIN, SNAPSHOT_WRITE, SNAPSHOT_VERIFY and
- * SNAPSHOT_ABORT. */
 MUST_CHECK enum err incoming_begin(struct incoming *in, struct snapshot_job *job);
 MUST_CHECK enum err incoming_write(struct incoming *in, uint64_t offset, struct slice bytes);
 MUST_CHECK enum err incoming_verify(struct incoming *in, const struct snapshot_job *job);

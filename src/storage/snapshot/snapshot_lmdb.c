@@ -55,7 +55,7 @@ struct snapshot_lmdb {
      * thread uses this field and those below. */
     uint64_t last_number;
     struct slot {
-        /* The number by which jobs name this snapshot, or 0 if the slot is free. */
+        /* The snapshot's id, or 0 if the slot is free. */
         uint64_t number;
         struct outgoing *snapshot;
     } slots[SNAPSHOT_FILES_MAX];
@@ -79,9 +79,8 @@ enum {
      * pauses. */
     WORK_MIN_US = 2000,
     PAUSE_TO_WORK_RATIO = 4,
-    /* The longest single pause of the scrub (the background check of the state file for damage).
-     * It is short because a job that is submitted during a pause has to wait until the pause
-     * ends. */
+    /* The longest single pause.  It is short because the snapshot thread cannot send or receive a
+     * snapshot while it pauses. */
     PAUSE_MAX_US = 200 * 1000,
     /* Once its pauses add up to this time, the scrub (the background check of the state) continues
      * at full speed. */

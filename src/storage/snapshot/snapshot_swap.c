@@ -72,17 +72,15 @@ static void log_set_aside(const char *path)
                       set_aside_folder(slot), path);
 }
 
-/* Finishes saving a copy of the data that a snapshot replaces.  If a copy is needed, the folder
- * `set-aside.new` already exists and holds the old log entries.  This function then moves the old
- * state into the folder, gives the folder its final name, and returns true.
- *
- * If the folder exists but there is no old state to move, the process crashed before the snapshot's
- * installation began.  The node's own log then still has the entries, so the function removes the
- * folder and returns false. */
+/* When a snapshot replaces a node's log and state, both may be saved for the operator
+ * (set_aside.h).  If so, the old log entries are already in SETTING_ASIDE_DIRECTORY.  This function
+ * moves the old state there too, and gives the folder its final name.  Returns true if it has
+ * completed such a folder. */
 static bool finish_setting_aside(int *code, const char *path)
 {
     static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;
-    if (!files_exist(path, SETTING_ASIDE_DIRECTORY))
+    bool has_copy_begun = files_exist(path, SETTING_ASIDE_DIRECTORY);
+    if (!has_copy_begun)
         return false;
     if (files_exist(path, OLD_STATE_DIRECTORY))
         files_move(code, path, OLD_STATE_DIRECTORY, state);
@@ -91,6 +89,8 @@ static bool finish_setting_aside(int *code, const char *path)
         files_sync(code, path, SETTING_ASIDE_DIRECTORY);
         files_move(code, path, SETTING_ASIDE_DIRECTORY, unused_set_aside_folder(path));
     } else {
+        /* The folder has saved log entries but no old state, so a crash must have prevented the
+         * snapshot's installation.  The node still has its log, so delete the saved entries. */
         files_remove_environment(code, path, SETTING_ASIDE_DIRECTORY "/log");
         files_remove_directory(code, path, SETTING_ASIDE_DIRECTORY);
     }
@@ -152,9 +152,9 @@ static enum err read_state(const char *path, const char *name, raft_index *appli
     return err;
 }
 
-/* Checks that the incoming snapshot is the one whose installation the log has recorded.  The
- * snapshot must be verified, must end at the index `install`, and must have been received by this
- * data directory, whose id is `incarnation`. */
+/* Checks that the incoming snapshot is the one that the node was about to install.  The snapshot
+ * must be verified, must end at the log index `install`, and must have been received by this data
+ * directory, whose id is `incarnation`. */
 static enum err check_incoming(const char *path, raft_index install, const char *incarnation,
                                char *message)
 {

@@ -13,19 +13,20 @@
 /* While a node fetches a replacement for its damaged state, it runs on an empty state in this
  * directory. */
 #define EMPTY_STATE_DIRECTORY "state.empty"
-/* If a snapshot is about to replace data that may be the only copy of some writes, the node saves
- * that data for the operator.  It puts first the old log entries and then the old state into this
- * folder.  Once both are there, the folder gets its final name. */
+/* If a snapshot replaces data that may be the only copy of some writes, the node saves that data
+ * for the operator.  This folder receives the old log entries, and then the old state.  Once
+ * complete, it is renamed to `set-aside`, or to `set-aside.N` if that name is taken. */
 #define SETTING_ASIDE_DIRECTORY "set-aside.new"
 #define CHECK_FILE "CHECK" /* If this file exists, the next start verifies the log and the state. */
 #define SPOOL_FILE "snapshot.spool"
 
 /* Installs the incoming snapshot in the data directory `path`: renames `state` to `state.old`, and
- * then renames the snapshot to `state`.  The directory is flushed after each step.  Calling this
+ * then `snapshot.incoming` to `state`.  The directory is flushed after each step.  Calling this
  * again finishes an interrupted swap.  Returns 0 or an errno.
  *
  * If the folder `set-aside.new` exists, the old data must be kept for the operator.  The function
- * then also moves `state.old` into that folder, and gives the folder its final name. */
+ * then moves `state.old` into that folder, and renames the folder to `set-aside` or
+ * `set-aside.N`. */
 int swap_in(const char *path);
 /* Removes the old state that swap_in has left behind.  Also removes the leftovers of a repair: the
  * folder `state.empty` and the file CHECK.  Call this only if the current state is intact.  Returns

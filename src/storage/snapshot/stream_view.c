@@ -55,13 +55,14 @@ static bool advance(struct state_cursor *cursor)
     return row_stream_next(&cursor->rest, &cursor->row);
 }
 
-/* Moves to the next row.  Returns true if that row's key is below `key`, or if it equals `key` and
- * `inclusive` is set.  An empty `key` counts as above all rows if `inclusive` is set, and otherwise
- * as below all rows. */
+/* Moves to the next row.  Returns true if that row's key is below `key`, or at most `key` if
+ * `inclusive` is set. */
 static bool advance_below(struct state_cursor *cursor, struct slice key, bool inclusive)
 {
     if (!advance(cursor))
         return false;
+    /* A backward seek (inclusive) to an empty key must find the last row, so accept every row.  A
+     * forward seek must find the first row, so accept none. */
     if (key.size == 0)
         return inclusive;
     int order = slice_compare(cursor->row.key, key);

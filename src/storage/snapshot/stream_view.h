@@ -8,9 +8,10 @@
 struct stream_row;
 
 struct state_store *stream_view_new(void);
-/* Adds the next row of the backup file to the store `view`.  The store does not copy the row's
- * bytes, so the row must point into the mapped file.  To get such rows, feed the whole file to the
- * row decoder in one call. */
+/* Adds the next row of the backup file to `view`, a result of stream_view_new.
+ *
+ * The row's bytes are not copied, so they must lie in the file's memory mapping.  To get such rows,
+ * pass the whole mapping to row_decoder_feed in one call. */
 enum err stream_view_add(void *view, const struct stream_row *row);
 
 #endif

@@ -1,4 +1,4 @@
-/* doctor_backup.c - makes the checks of `holdfast restore` on a backup, without restoring it.
+/* doctor_backup.c - checks that a backup can be restored, without restoring it.
  *
  * A backup folder holds full backups, and the log entries that were committed after each of them.
  * All these files are verified.  Replaying the entries takes as long as a restore, so that is done
@@ -52,12 +52,12 @@ static void check_file(struct report *report, const char *path)
 
 /* ---- A folder */
 
-/* A folder's backups are checked from oldest to newest.  This struct describes the previous
- * readable backup, so that check_transition can report a gap before the next one.  `end_ms` is the
- * time at which the log entries saved with that backup end.  It is 0 if there is no previous
- * backup, or if no entries were saved with it. */
+/* What check_transition needs to know about the previous readable backup, to report a gap between
+ * that backup and the next.  Both fields are 0 if there is no previous backup. */
 struct coverage {
-    uint64_t timeline, end_ms;
+    uint64_t timeline; /* An id that changes when the cluster is rebuilt from scratch. */
+    /* The time at which the previous backup's log entries end, or 0 if it has no entries. */
+    uint64_t end_ms;
 };
 
 static void check_transition(struct report *report, const struct coverage *before,
@@ -88,15 +88,15 @@ static void describe_chain(struct report *report, const char *name, const struct
                "%s and %s of entries cover %s to %s, revisions %" PRIu64 " to %" PRIu64, name,
                SIZE_TEXT(extent->bytes), TIME_TEXT(extent->begin_ms), TIME_TEXT(extent->end_ms),
                file->latest.revision, extent->latest.revision);
-    /* Suggest a revision for --at if possible.  But --at=REVISION applies only to the newest
-     * backup's history of revisions (its timeline), so for an older history suggest a time. */
-    const char *at = extent->end.timeline == newest_timeline
-                         ? text_number(extent->latest.revision, revision).data
-                         : TIME_TEXT(extent->end_ms);
+    /* If the cluster was rebuilt from scratch after this backup, its revision numbers have been
+     * reused, and --at=REVISION would select the newer data.  Suggest a time in that case. */
+    bool was_rebuilt = extent->end.timeline != newest_timeline;
+    const char *at = was_rebuilt ? TIME_TEXT(extent->end_ms)
+                                 : text_number(extent->latest.revision, revision).data;
     snprintf(advice, sizeof advice, "the last moment that can be restored is --at=%s", at);
     if (extent->fault[0] != '\0')
         problem(report, "chain", advice, "%s", extent->fault);
-    else if (extent->blocks > 0 && extent->open_first == 0)
+    else if (extent->blocks > 0 && extent->open_file_first_index == 0)
         warning(report, "chain", "copy the whole directory again",
                 "the entries of %s end without their .open file, so later ones may be missing",
                 name);

@@ -19,8 +19,8 @@ struct bundle {
 /* Creates the file, which must not exist yet, and opens the array "findings" in bundle->json.
  * Prints an error and returns false on failure. */
 bool bundle_open(struct bundle *bundle, const char *path);
-/* Closes the JSON array "findings".  Then fetches each node's status documents again, and adds them
- * to `bundle`. */
+/* Closes the JSON array "findings", and opens the array "nodes".  Fills it with each node's
+ * responses to GET /status, /health, /stats and similar requests. */
 void bundle_add_nodes(struct json *bundle, struct holdfast *db,
                       const struct observed_cluster *cluster);
 /* Writes the document to the file, and closes it.  Prints an error and returns false on failure. */

@@ -108,13 +108,10 @@ bool doctor_views_agree(const struct observed_cluster *cluster)
 
 /* ---- Choosing the cluster to diagnose, if nodes of several clusters respond */
 
-/* Suppose that a backup was restored on member A only, and that B and C have started a second,
- * empty cluster with the same list of members.  Returns true if `cluster` is the restored cluster,
- * and `id` is the id of the empty one.
- *
- * The empty cluster is recognized by its id, which is the hash of its members' ids.  A restored
- * cluster computes its id differently. */
-static bool is_unrestored_twin(const struct observed_cluster *cluster, const char *id)
+/* Returns true if `cluster` was restored from a backup, and `other_id` is the id of an empty
+ * cluster with the same members.  Such a twin forms if the operator restores only some members, and
+ * starts the rest with empty data directories. */
+static bool is_unrestored_twin(const struct observed_cluster *cluster, const char *other_id)
 {
     raft_id ids[MEMBERS_MAX];
     char empty_id[20];
@@ -122,8 +119,10 @@ static bool is_unrestored_twin(const struct observed_cluster *cluster, const cha
         ids[i] = strtoull(cluster->members[i].id, NULL, 16);
     if (cluster->n_members == 0)
         return false;
+    /* Compute the id that a cluster with these members gets if it starts empty. */
     snprintf(empty_id, sizeof empty_id, "%016" PRIx64, cluster_id_of(ids, cluster->n_members));
-    return strcmp(id, empty_id) == 0 && strcmp(cluster->id, empty_id) != 0;
+    bool is_restored = strcmp(cluster->id, empty_id) != 0;
+    return is_restored && strcmp(other_id, empty_id) == 0;
 }
 
 static const struct observed_node *first_node(const struct observed_cluster *cluster)
@@ -489,7 +488,7 @@ static void report_foreign_node(struct report *report, const struct observed_clu
         if (successor != NULL && strcmp(cluster->members[i].id, successor->id) == 0)
             join = cluster->members[i].raft_addr;
         if (successor == NULL && is_in_place_of(cluster, node, &cluster->members[i]))
-            return; /* The node runs in place of this member, and check_member has reported that. */
+            return; /* check_member has already reported this node. */
     }
     snprintf(advice, sizeof advice,
              "%s, stop it, move its data directory away, and start it with its flags, but with "
@@ -514,12 +513,12 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
 
 /* ---- Checking the leader and the quorum */
 
-/* Reports a new cluster that is still waiting for some of its initial members.  In case they cannot
- * start, the advice is to start one node alone and let the others join it.  It names the reachable
- * non-witness member with the lowest address, as the advice in each node's log does. */
+/* Reports a new cluster that is still waiting for some of its initial members. */
 static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
 {
     char advice[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
+    /* The address of the node that the others should join if some members cannot start.  It is the
+     * lowest address, so that this advice agrees with the advice in the nodes' logs. */
     const char *first = NULL;
     bool restored = false, missing = false, refused = false;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
@@ -610,8 +609,8 @@ static struct votes count_votes(const struct observed_cluster *cluster, bool wit
     return count;
 }
 
-/* Reports how many more voters may fail.  Counting voters is not enough, because broken links and
- * full disks lower that number, and only the leader knows about them. */
+/* Reports how many more voter failures the cluster can survive.  Only the leader can tell, because
+ * the answer also depends on which links are broken and which disks are full. */
 static void check_tolerance(struct report *report, const struct observed_cluster *cluster,
                             struct votes count)
 {
@@ -663,10 +662,10 @@ static void report_lost_majority(struct report *report, const struct observed_cl
 static void check_quorum(struct report *report, const struct observed_cluster *cluster,
                          bool witness_refuses)
 {
-    /* During a membership change (joint consensus), a majority of all voters is not enough.  The
-     * cluster also needs a majority of `staying`, the voters that are not leaving.  If too few of
-     * those are reachable, the cluster is unavailable, so report their numbers. */
-    struct votes count = count_votes(cluster, true), staying = count_votes(cluster, false);
+    struct votes count = count_votes(cluster, true);
+    /* During a membership change (joint consensus), the cluster also needs a majority of the voters
+     * that are not leaving.  If that majority is missing, base the report on those voters alone. */
+    struct votes staying = count_votes(cluster, /*with_leaving=*/false);
     if (staying.reachable < staying.all / 2 + 1)
         count = staying;
     unsigned voters = count.all, reachable = count.reachable, majority = voters / 2 + 1;
@@ -714,9 +713,10 @@ static void check_lag(struct report *report, const struct observed_cluster *clus
     if ((node != NULL && strstr(node->alarms, "disk_stalled") != NULL) ||
         is_blocked_from_leader(cluster, node))
         return; /* The stalled disk or the blocked link has its own finding. */
-    if (node != NULL && node->space.known && node->space.largest_snapshot != UINT64_MAX)
-        /* The node has no space for the snapshot that it needs.  doctor_space.c reports that. */
-        return;
+    bool lacks_space_for_snapshot =
+        node != NULL && node->space.known && node->space.largest_snapshot != UINT64_MAX;
+    if (lacks_space_for_snapshot)
+        return; /* doctor_space.c reports this cause of the lag. */
     const char *entries = COUNTED(member->lag, "entry");
     if (node != NULL && node->fetching)
         warning(report, name, "", "is fetching a snapshot from the leader");

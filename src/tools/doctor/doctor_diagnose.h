@@ -9,10 +9,11 @@
 /* Runs all checks on `cluster`, and prints the findings without a summary. */
 void doctor_diagnose(struct report *report, const struct observed_cluster *cluster);
 
-/* If the nodes that respond belong to two different clusters, `holdfast doctor` must choose which
- * cluster to diagnose.  Returns true if `one` is a better choice than `other`.  Both `one->nodes`
- * and `other->nodes` must list every node that doctor has queried, whichever cluster the node
- * belongs to. */
+/* If the responding nodes belong to two clusters, `holdfast doctor` must choose which to diagnose.
+ * Returns true if `one` is a better choice than `other`.
+ *
+ * The choice also depends on the nodes outside a cluster.  So in both arguments, `nodes` must list
+ * every node that doctor has queried, whichever cluster that node belongs to. */
 bool doctor_is_better_cluster(const struct observed_cluster *one,
                               const struct observed_cluster *other);
 

@@ -191,9 +191,8 @@ static void read_state_rows(struct directory_check *check)
     readonly_end(check->state);
 }
 
-/* Checks for an unfinished snapshot installation: one that the log records, but that has not
- * replaced the state yet.  The snapshot's file must then still exist.  Later checks treat the
- * snapshot as installed. */
+/* Checks for a snapshot that the node has begun to install, but that has not replaced the state
+ * yet.  Reports a problem if the snapshot's file is missing. */
 static void check_install(struct directory_check *check)
 {
     const struct directory_scan *found = &check->directory;
@@ -210,6 +209,8 @@ static void check_install(struct directory_check *check)
                 "the log continues after a snapshot at entry %" PRIu64
                 " that is not in snapshot.incoming",
                 check->install);
+    /* Count the snapshot as installed, so that check_no_gap does not report the entries that it
+     * covers as missing. */
     check->applied = check->install;
 }
 
@@ -225,9 +226,9 @@ static void check_no_gap(struct directory_check *check)
                 check->base, check->applied);
 }
 
-/* Copies `path` to `check->path`, so that its last component is the directory's name: "node1/"
- * loses its slash, and "." is resolved.  The commands that the doctor suggests use that component
- * as the node's name. */
+/* Normalizes `path` into `check->path`: removes trailing slashes, and resolves a final "." or "..".
+ * The last component is then the directory's name, which doctor's advice uses as the node's
+ * name. */
 static void set_path(struct directory_check *check, const char *path)
 {
     size_t size = strlen(path);
@@ -261,8 +262,9 @@ static void prepare_advice(struct directory_check *check)
     char *recover = server_tool_command("recover", check->path);
     server_stored_peers(check->path, peers);
     directory_scan_rows(check->path, READONLY_LOG, note_witness, &check->is_witness);
-    /* The node can repair its state only from another member.  A witness has no data. */
-    check->is_repairable = peers[0] != '\0' && !check->is_witness;
+    bool has_peers_to_copy_from = peers[0] != '\0';
+    bool stores_data = !check->is_witness;
+    check->is_repairable = stores_data && has_peers_to_copy_from;
     int size;
     if (check->is_witness)
         size = asprintf(&check->advice,

@@ -14,8 +14,8 @@ const struct observed_node *doctor_node_of(const struct observed_cluster *cluste
 /* Returns true if some node rejects the member `id` because the member's data directory has been
  * replaced.  The cluster's log records which directory each member has.
  *
- * A rejected member may still be running and answer `holdfast doctor`.  It stops when it learns of
- * the rejection, and for that it must first connect to another member. */
+ * The result can be true for a member that still responds, because a rejected member runs until a
+ * peer tells it of the rejection. */
 bool doctor_directory_was_replaced(const struct observed_cluster *cluster, const char *id);
 
 #endif

@@ -21,7 +21,7 @@ static void write_finding(struct json *json, enum severity severity, const char 
     json_open(json, NULL, '{');
     json_text(json, "severity", names[severity]);
     json_text(json, "about", about);
-    /* The text may quote bytes of a damaged file, so it need not be valid UTF-8. */
+    /* Use json_bytes, which accepts invalid UTF-8, because `what` may quote a damaged file. */
     json_bytes(json, "finding", slice_text(what));
     if (advice[0] != '\0')
         json_text(json, "todo", advice);

@@ -2,8 +2,9 @@
  * `holdfast recover` was run although the old majority was still alive.  Neither terms nor
  * revisions say which cluster has the writes that matter, so the operator has to choose.
  *
- * This file also reports fenced nodes, which neither vote nor serve.  A node becomes fenced if it
- * finds a newer copy of its cluster while its own cluster has no stable leader. */
+ * This file also reports fenced nodes, which neither vote nor serve.  A node becomes fenced when
+ * both of these hold: its cluster has no stable leader, and the node has found a recovered or
+ * restored copy of that cluster. */
 #include "doctor_split.h"
 
 #include <holdfast/client.h>
@@ -14,8 +15,8 @@
 #include <string.h>
 
 /* Returns the first node that belongs to cluster `id` and can serve clients, or NULL if there is
- * none.  A fenced node cannot serve: it has stopped serving because a newer cluster replaced its
- * own. */
+ * none.  A node is fenced, and serves no clients, once a newer cluster has replaced cluster
+ * `id`. */
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {
     for (uint32_t i = 0; i < all->n_nodes; i++) {
@@ -117,20 +118,16 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
            report_fence(report, cluster, cluster->id);
 }
 
-/* Reports that the node `old` has found a newer cluster, which was recovered or restored from its
- * cluster.  The advice depends on the state of the old cluster.
- *
- * If it has a leader, the advice is a `member remove` command, sent to a node that knows the
- * leader.  If instead its nodes have stopped serving (are fenced), report_fence explains how to go
- * on.  Otherwise the advice is again `member remove`, sent to `old`. */
+/* Reports the alarm of the node `old`, which has detected a second running cluster.  That cluster
+ * was recovered or restored from the one to which `old` belongs. */
 static void report_old_side(struct report *report, const struct observed_cluster *all,
                             const struct observed_node *old)
 {
     const struct observed_node *serving = find_serving(all, old->cluster);
-    if (serving != NULL)
-        report_newer(report, old, serving->url);
-    else if (!report_fence(report, all, old->cluster))
-        report_newer(report, old, old->url);
+    if (serving == NULL && report_fence(report, all, old->cluster))
+        return;
+    const char *old_cluster_url = serving != NULL ? serving->url : old->url;
+    report_newer(report, old, old_cluster_url);
 }
 
 /* Reports a split: an old cluster is still running next to a newer cluster that was recovered or

@@ -6,12 +6,12 @@
 #include "doctor_report.h"
 #include "observed_cluster.h"
 
-/* Reports a split, two clusters that both serve clients, and returns true if there is one.
+/* `foreign` is a responding node outside `cluster`.  If the cluster of `foreign` also serves
+ * clients, reports the two clusters as a split, and returns true.
  *
- * `foreign` is a responding node outside the diagnosed `cluster`.  Normally the split is between
- * these two.  But if some node's cluster was recovered or restored from that of `foreign`, pass
- * that node as `successor` (otherwise NULL): the split is then between `foreign` and
- * `successor`. */
+ * If a recovery or restore has made a newer copy of the cluster of `foreign`, pass a node of that
+ * copy as `successor`; otherwise pass NULL.  The report then names the copy, in place of `cluster`,
+ * as the other side of the split. */
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *foreign, const struct observed_node *successor);
 
@@ -30,8 +30,6 @@ bool doctor_check_fenced_cluster(struct report *report, const struct observed_cl
  * `state_undecided`), but the leader has not raised that alarm and still serves clients. */
 bool doctor_node_differs_from_leader(const struct observed_cluster *cluster,
                                      const struct observed_node *node);
-/* Reports that the node's data differs from the leader's.  Call this only if
- * doctor_node_differs_from_leader is true for the node. */
 void doctor_report_divergence(struct report *report, const struct observed_node *node);
 
 #endif

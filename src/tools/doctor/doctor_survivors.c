@@ -30,11 +30,10 @@ struct situation {
     /* The survivor with the most data.  Witnesses store no data, so a witness is chosen only if all
      * survivors are witnesses. */
     const struct survivor *best;
-    /* A surviving member of the earlier cluster that reports that the earlier cluster still has a
-     * leader, or NULL. */
-    const struct survivor *leading;
+    /* A survivor that still has a leader in the older cluster, or NULL. */
+    const struct survivor *with_leader;
     bool rival_has_leader;
-    /* The names of the surviving members of the earlier cluster that have data. */
+    /* The names of all survivors except witnesses, separated by commas. */
     char names[MEMBERS_MAX * (NODE_NAME_MAX + 2)];
     const struct observed_node *rival; /* A responding node of the new cluster, or NULL. */
 };
@@ -54,7 +53,7 @@ static struct situation assess(const struct observed_cluster *cluster)
         if (found.best == NULL || has_more_data(survivor, found.best))
             found.best = survivor;
         if (survivor->has_leader)
-            found.leading = survivor;
+            found.with_leader = survivor;
         if (!survivor->witness)
             text_append(found.names, sizeof found.names, ", ", survivor->name);
         found.rival_has_leader |= survivor->rival_has_leader;
@@ -74,7 +73,7 @@ static void add_text(char *advice, const char *text)
     text_append(advice, ADVICE_MAX, "", text);
 }
 
-/* Appends `command` in backticks, and frees it. */
+/* Takes ownership of `command`. */
 static void add_command(char *advice, char *command)
 {
     add_text(advice, "`");
@@ -165,7 +164,7 @@ static void report_displaced_witness(struct report *report, const struct situati
 
 static void report_both_serving(struct report *report, const struct situation *situation)
 {
-    const struct survivor *member = situation->leading;
+    const struct survivor *member = situation->with_leader;
     char advice[ADVICE_MAX] = "send all clients to the earlier cluster, and ";
     add_export(advice, situation);
     add_text(advice, "; then stop all nodes of the new cluster, and start each with its data "
@@ -206,12 +205,9 @@ static bool sees_survivor_with_data(const struct observed_cluster *cluster)
     return false;
 }
 
-/* Looks for a witness that still has its old data directory, although all other members were
- * restored from a backup.  A witness that stopped early in the old cluster's life cannot detect
- * this itself, because it never recorded the ids of the members' directories.
- *
- * Doctor detects it from the logs: the restored members have not formed a cluster yet, so any log
- * entry that the witness has acknowledged must be the old cluster's. */
+/* Looks for a witness that still has its old data directory, although all other members were just
+ * restored from a backup.  Returns true, and fills *out, if there is one.  Such a witness does not
+ * always notice the restore itself. */
 static bool find_unaware_witness(const struct observed_cluster *cluster, struct survivor *out)
 {
     *out = (struct survivor){ 0 };
@@ -221,7 +217,10 @@ static bool find_unaware_witness(const struct observed_cluster *cluster, struct 
         if (node == NULL)
             return false;
         bool is_freshly_restored = node->bootstrapping && node->lineage.founded_ms != 0;
-        if (node->witness && node->last.index > 0) {
+        /* After a restore from a backup, a witness should start with an empty log.  So a witness
+         * that has log entries is left over from the old cluster. */
+        bool is_old_witness = node->witness && node->last.index > 0;
+        if (is_old_witness) {
             out->witness = true;
             snprintf(out->name, sizeof out->name, "%s", node->name);
             snprintf(out->raft_addr, sizeof out->raft_addr, "%s", member->raft_addr);
@@ -234,6 +233,20 @@ static bool find_unaware_witness(const struct observed_cluster *cluster, struct 
     return out->witness && out->rival_addr[0] != '\0';
 }
 
+/* Diagnoses a restore that is half done: some members were restored from a backup, the others (the
+ * survivors) still have their old data directories, and neither group has a leader.  Returns true
+ * if the findings explain everything, and false if each member must still be checked. */
+static bool check_partial_restore(struct report *report, const struct observed_cluster *cluster,
+                                  const struct situation *situation)
+{
+    if (sees_survivor_with_data(cluster))
+        return false;
+    for (uint32_t i = 0; i < cluster->n_survivors; i++)
+        report_leftover(report, &cluster->survivors[i]);
+    bool are_all_survivors_witnesses = situation->best->witness;
+    return are_all_survivors_witnesses;
+}
+
 bool doctor_check_survivors(struct report *report, const struct observed_cluster *cluster)
 {
     const struct situation situation = assess(cluster);
@@ -244,7 +257,7 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
             report_leftover(report, &witness);
         return is_found;
     }
-    if (situation.leading != NULL) {
+    if (situation.with_leader != NULL) {
         if (situation.rival_has_leader)
             report_both_serving(report, &situation);
         return false;
@@ -256,15 +269,5 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
             report_displaced_data(report, &situation);
         return true;
     }
-    /* Neither the old nor the new cluster has a leader.  Assume that a restore is half done: A was
-     * restored from a backup, but B and C (the survivors) still have their old data directories.
-     *
-     * If doctor can query a survivor that has data, the caller's checks of each member will explain
-     * this.  Otherwise report the survivors here.  Those checks are then skipped only if even the
-     * best survivor is a witness, and so has no data. */
-    if (sees_survivor_with_data(cluster))
-        return false;
-    for (uint32_t i = 0; i < cluster->n_survivors; i++)
-        report_leftover(report, &cluster->survivors[i]);
-    return situation.best->witness;
+    return check_partial_restore(report, cluster, &situation);
 }

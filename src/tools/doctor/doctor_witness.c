@@ -58,16 +58,16 @@ static void check_copies(struct report *report, const struct observed_cluster *c
                 leader->fewer_copies_ms / 1000, able);
 }
 
-/* Writes the advice for a node that the witness refuses to vote for, because the node lacks some
- * writes.  The advice names the node on which to run `holdfast recover` as a last resort.
- *
- * The witness may refuse several nodes, such as both nodes of one site.  The advice must name the
- * same node for all of them, or the operator would recover two nodes and so create two clusters. */
+/* Formats doctor's advice for `refused`, a node that cannot get the witness's vote because its data
+ * is out of date. */
 static void advise_on_refusal(const struct observed_cluster *cluster,
-                              const struct observed_node *node, char *out, size_t size)
+                              const struct observed_node *refused, char *out, size_t size)
 {
+    /* As a last resort, the advice is to run `holdfast recover` on `best`.  That choice must not
+     * depend on `refused`.  If two refused nodes got different advice, the operator would recover
+     * two nodes, and so create two clusters. */
     const struct observed_node *best = doctor_node_to_recover(cluster);
-    int used = snprintf(out, size, "bring %s back", node->waits_for);
+    int used = snprintf(out, size, "bring %s back", refused->waits_for);
     if (best != NULL)
         snprintf(out + used, size - (size_t)used,
                  "; only if that data is lost or stays damaged, keep the lost nodes from starting, "

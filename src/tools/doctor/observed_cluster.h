@@ -29,7 +29,8 @@ struct observed_link {
     bool calls_back;
 };
 
-/* One node's report that large packets do not reach the member `id`, as with a wrong MTU. */
+/* A link on which large packets get lost, as with a wrong MTU.  The link leads from the observed
+ * node to the member `id`. */
 struct narrow_link {
     char id[20];
     /* True if large messages do not arrive even when they are sent in small packets. */
@@ -76,17 +77,16 @@ struct observed_node {
     /* If the node has found a newer copy of its cluster, made by a recover or a restore, this is
      * the Raft address at which that copy runs.  Otherwise it is "". */
     char newer_cluster_at[ADDRESS_MAX + 1];
-    /* The Raft address of a node that belongs to another cluster, but counts the observed node as
-     * one of its members.  "" if the observed node knows of no such node. */
+    /* Another cluster may list this node as a member too.  If this node has noticed that, the field
+     * holds the Raft address of a node of the other cluster.  Otherwise it is "". */
     char other_cluster_at[ADDRESS_MAX + 1];
-    /* True if the node has stopped voting and serving, because the newer copy at `newer_cluster_at`
-     * has replaced its cluster. */
+    /* True if the node has stopped voting and serving, because a restored or recovered cluster (at
+     * `newer_cluster_at`) has replaced the node's cluster. */
     bool is_fenced;
-    /* If voters lose their disks, for example, they may start a new cluster at their old addresses.
-     * The members that still have the earlier cluster's data are then called survivors.
-     * `knows_survivors` is true if the observed node's status lists any survivors.  `is_survivor`
-     * is true if the observed node is one of them. */
-    bool knows_survivors, is_survivor;
+    /* True if the node is a *survivor*: it still has its cluster's data, while other members have
+     * formed a new cluster, for example after losing their disks. */
+    bool is_survivor;
+    bool knows_survivors; /* True if the node's /status lists any survivors. */
 
     struct raft_position last; /* The term and index of the node's last log entry, or zeros. */
     struct lineage lineage;
@@ -101,9 +101,8 @@ struct observed_node {
     struct observed_link unreachable[MEMBERS_MAX];
     uint32_t n_narrow;
     struct narrow_link narrow[MEMBERS_MAX];
-    /* For each limit that protects against overload, how often that limit has refused a client
-     * since the node started.  A node reports only limits that it has reached in the last ten
-     * minutes, so the other counts are 0. */
+    /* For each overload limit that has refused a client in the last ten minutes: the total number
+     * of its refusals since the node started.  The elements for all other limits are 0. */
     uint64_t turned_away[OVERLOAD_COUNT];
     /* The size of the node's files, and the part of that size that consists of free pages. */
     uint64_t file_bytes, unused_bytes;
@@ -125,14 +124,13 @@ struct observed_node {
     uint64_t set_aside_states;
 
     bool witness; /* True if the node is a voter that stores no data. */
-    /* How long a witness has been acknowledging writes in place of a missing node.  Those writes
-     * have fewer copies than usual.  The field is 0 or UINT64_MAX if writes have all their
-     * copies. */
+    /* How long the witness has been acknowledging writes in place of a missing node, which leaves
+     * those writes with fewer copies.  Both 0 and UINT64_MAX mean that it is not doing so. */
     uint64_t fewer_copies_ms;
     /* The names of the members that are able to be the leader now, including the current leader. */
     char can_lead[256];
-    /* Set if this node cannot become leader, because the witness (a voter without data) knows of
-     * writes that the node lacks.  Names the unavailable members that may have those writes. */
+    /* Normally "".  If the witness refuses to vote for this node because the node lacks a log
+     * entry, these are the names of the unavailable voters that may have that entry. */
     char waits_for[128];
 
     /* `fetching` is true while the node fetches a snapshot, and `receiving` while a large message
@@ -148,7 +146,8 @@ struct observed_node {
     char waiting_for[VOTERS_MAX][ADDRESS_MAX + 1];
 
     bool clock_known;
-    int64_t clock_offset_ms; /* How far the node's clock is ahead of that of doctor's machine. */
+    /* The node's wall clock minus the wall clock of the machine that runs `holdfast doctor`. */
+    int64_t clock_offset_ms;
     /* The largest possible error of `clock_offset_ms`: half the duration of the request. */
     int64_t clock_error_ms;
 };

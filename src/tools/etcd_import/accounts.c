@@ -250,10 +250,11 @@ bool accounts_can_merge(const struct accounts *source, const struct accounts *ex
     for (size_t i = 0; i < existing->n_users; i++) {
         const struct account_user *user = &existing->users[i];
         const struct account_user *original = accounts_find_user(source, user->name);
-        /* A user that already exists at the destination must have no role beyond those in `source`,
-         * or it would gain access.  "root" is exempt, because its role "root" cannot be revoked. */
-        if (original != NULL && !has_all_roles(original->granted, user->granted) &&
-            !auth_name_is_root(slice_text(user->name)))
+        /* Two users with the same name become one user.  If the existing user has extra roles, the
+         * imported user would get permissions that it did not have in `source`. */
+        bool has_extra_roles = original != NULL && !has_all_roles(original->granted, user->granted);
+        /* The user "root" is exempt, because it must always keep the role "root". */
+        if (has_extra_roles && !auth_name_is_root(slice_text(user->name)))
             agree = complain("the user ", user->name, "exists already, with other roles");
     }
     for (size_t i = 0; i < existing->n_roles; i++) {

@@ -30,10 +30,11 @@ const struct account_user *accounts_find_user(const struct accounts *accounts, c
 /* Returns true if all users and roles are within Holdfast's limits.  Prints each user or role that
  * exceeds a limit. */
 bool accounts_fit(const struct accounts *accounts);
-/* Checks for name clashes before the accounts in `source` are copied to a server that already has
- * the accounts in `existing`.  A user or role may be on both sides, but must not have a role or
- * permission in `existing` that it lacks in `source`.  Prints each user or role that breaks this
- * rule, and returns true if there is none. */
+/* Returns true if the accounts in `source` can be copied to a server that already has the accounts
+ * in `existing`.  Otherwise prints each conflict.
+ *
+ * A conflict is a name that is on both sides and has extra rights in `existing`: a user with an
+ * extra role, or a role with an extra permission. */
 bool accounts_can_merge(const struct accounts *source, const struct accounts *existing);
 
 /* Adds the users and roles of `source` to the server `to`.  It never deletes anything, and is safe

@@ -30,9 +30,8 @@ struct etcd {
 /* Sets the server's address, but does not connect yet.  Returns false if `endpoint` is neither an
  * HTTP or HTTPS URL nor HOST:PORT. */
 bool etcd_open(struct etcd *etcd, const char *endpoint);
-/* Like etcd_open, but for a Holdfast cluster, which also serves etcd's API.  Lets Holdfast's client
- * library (`cluster->db`) send a status request, and uses the address of the node that answers.
- * Leaving the choice to the library ensures that the auth token goes only to a node that the
+/* Like etcd_open, but for a Holdfast cluster, which also serves etcd's API.  Uses the client
+ * library (`cluster->db`) to pick a node, so that the auth token goes only to a node that the
  * library trusts.  Returns false if no node is found. */
 bool etcd_open_node(struct etcd *cluster);
 void etcd_close(struct etcd *etcd);
@@ -61,10 +60,13 @@ struct protection {
     bool user;        /* True if authentication is enabled, so that clients must be a known user. */
     bool certificate; /* True if the TLS handshake fails without a client certificate. */
 };
-/* Finds out what the member at `url` requires of clients, by trying a login that must fail.  It
- * sends no password or token, and does not retry.  Returns false if the answer is inconclusive. */
+/* Finds out what the member at `url` requires of clients.  Tries a dummy login, and looks at the
+ * error: etcd says either "authentication failed" or "authentication is not enabled".  Sends no
+ * real credentials apart from the client certificate, and does not retry.  Returns false if the
+ * error is inconclusive. */
 bool etcd_protection(struct etcd *etcd, const char *url, struct protection *out);
-/* Returns false only if etcd says that this user was created without a password. */
+/* Returns false if etcd says that the user `name` was created without a password.  Returns true in
+ * all other cases, including errors. */
 bool etcd_user_has_password(struct etcd *etcd, char *name);
 
 /* The state of a scan that reads all keys in order, in pages of a few MiB.  Start with a zeroed

@@ -1,21 +1,16 @@
-/* import_copy.c - copies etcd's keys while etcd's clients still write.  Once the clients have
- * stopped, the import cuts over: it verifies the copy, adds leases and users, and opens the
- * Holdfast cluster to clients.
+/* import_copy.c - copies etcd's keys while etcd's clients still write.
  *
- * The import first starts a watch on all keys, and then reads the keys page by page.  Each page is
- * read at etcd's latest revision, so a compaction in etcd cannot make the read fail.  The pages
- * thus come from different revisions.  To make up for that, the import also stores the watch's
- * changes between pages.  Storing a change twice does no harm.  The copy is exact once the watch
- * has reached the revision of the last page (107 in the example below).
+ * An import has three phases:
  *
- * Up to that revision, data is stored with IMPORT_LOAD, which accepts changes in any order and
- * keeps no history.  Later revisions are stored with IMPORT_APPEND, which takes whole revisions in
- * order and keeps them in the history.
- *
- *   etcd revision ... 100 ..... 103 .... 107   108   109
- *   page read         first     second   last
- *   watch                 101 ........... 107  108   109
- *   stored with       LOAD ...................  APPEND ... */
+ *  1. Bulk load.  The import starts a watch on all keys, and then reads the keys page by page.
+ *     Each page is read at etcd's latest revision, so that a compaction cannot fail the read.
+ *     If the first page is read at revision 100 and the last at 107, the first may be stale by
+ *     then.  So the import also stores the changes 101 to 107 from the watch.  Storing a change
+ *     twice does no harm.  The load uses IMPORT_LOAD requests, which keep no history.
+ *  2. Catching up.  The watch's later revisions (108, 109, ...) are stored in order, with
+ *     IMPORT_APPEND requests, which keep the history.
+ *  3. Cut-over.  Once etcd's clients have stopped, the import verifies the copy, adds leases and
+ *     users, and opens the Holdfast cluster to clients. */
 #include "import_copy.h"
 #include "etcd_client.h"
 #include "import.h"
@@ -56,12 +51,9 @@ struct copy {
     struct target *target;
     struct move *move;
     uint64_t position; /* The watch has delivered all changes up to this revision. */
-    /* The last revision of the bulk load.  Changes up to here are sent with IMPORT_LOAD, and later
-     * ones with IMPORT_APPEND, which keeps their history.
-     *
-     * The pages of keys are read at different revisions, say 100, 103 and 107.  The copy matches
-     * etcd only once the watch has delivered all changes up to 107, so that is `load_end`.  It is
-     * UINT64_MAX until the last page has been read.  add_change may raise it. */
+    /* Changes up to this etcd revision are sent with IMPORT_LOAD, which keeps no history.  Later
+     * changes are sent with IMPORT_APPEND.  The value is UINT64_MAX while etcd's existing keys are
+     * being read, and then becomes the revision at which the last page of keys was read. */
     uint64_t load_end;
     uint64_t load_revision; /* The highest revision of any change queued for IMPORT_LOAD. */
     /* Collects the changes or leases for the next request to the Holdfast cluster. */
@@ -69,8 +61,8 @@ struct copy {
     /* Collects the changes of revision `position + 1` until the watch has delivered them all,
      * because IMPORT_APPEND accepts only whole revisions. */
     struct batch partial;
-    /* True if the watch on etcd has delivered some, but perhaps not all, changes of revision
-     * `position + 1`. */
+    /* True if the watch on etcd has begun to deliver the changes of a revision, and more changes of
+     * that revision may follow. */
     bool in_revision;
     /* The number of puts that the watch has delivered.  It shows whether clients still write to
      * etcd. */
@@ -120,12 +112,8 @@ static void move_partial_to_batch(struct copy *copy)
 
 /* ---- Following etcd's changes through the watch */
 
-/* Advances `copy->position` by one, after the watch on etcd has delivered all changes of that
- * revision.
- *
- * During the bulk load (up to `load_end`), those changes are already in `copy->batch`.  After the
- * load, a revision must not be split between two requests.  So its changes were collected in
- * `copy->partial`, and now move to `copy->batch` together. */
+/* Call this when the watch on etcd has delivered all changes of revision `copy->position + 1`.
+ * Advances `copy->position` to that revision. */
 static int end_revision(struct copy *copy)
 {
     int status = COMMAND_OK;
@@ -133,26 +121,39 @@ static int end_revision(struct copy *copy)
     copy->position++;
     if (copy->position <= copy->load_end)
         return copy->position == copy->load_end ? end_loading(copy) : COMMAND_OK;
+    /* IMPORT_APPEND accepts only whole revisions.  If this revision's changes (`copy->partial`) do
+     * not all fit into the batch, send the batch first. */
     if (!batch_has_space(&copy->batch, copy->partial.n, copy->partial.items.size))
         status = send_batch(copy, IMPORT_APPEND);
     move_partial_to_batch(copy);
     return status;
 }
 
-/* Queues one change from the watch on etcd, to be sent to the Holdfast cluster.
- *
- * Changes normally go into an IMPORT_APPEND request, which must hold all changes of a revision.  A
- * revision that is too large for one request is sent in several IMPORT_LOAD requests instead.  The
- * drawback is that Holdfast then drops its history before that revision. */
+/* Prepares to send `revision`, which is too large for one request, in several requests.  Only
+ * requests of the type IMPORT_LOAD allow that.  The price is that they make Holdfast discard the
+ * history before `revision`. */
+static int switch_to_loading(struct copy *copy, uint64_t revision)
+{
+    /* First send the earlier revisions that are still in the batch. */
+    int status = send_batch(copy, IMPORT_APPEND);
+    if (status != COMMAND_OK)
+        return status;
+    move_partial_to_batch(copy);
+    /* Changes up to the revision `load_end` are sent with IMPORT_LOAD. */
+    copy->load_end = copy->load_revision = revision;
+    return COMMAND_OK;
+}
+
+/* Queues one change from the watch on etcd, to be sent to the Holdfast cluster. */
 static int add_change(struct copy *copy, const struct kv_item *change)
 {
     size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
-    if (change->revision > copy->load_end && !batch_has_space(&copy->partial, 1, size)) {
-        int status = send_batch(copy, IMPORT_APPEND);
+    bool is_revision_too_large =
+        change->revision > copy->load_end && !batch_has_space(&copy->partial, 1, size);
+    if (is_revision_too_large) {
+        int status = switch_to_loading(copy, change->revision);
         if (status != COMMAND_OK)
             return status;
-        move_partial_to_batch(copy);
-        copy->load_end = copy->load_revision = change->revision;
     }
     if (change->revision <= copy->load_end)
         return load(copy, change);
@@ -218,19 +219,19 @@ static int read_changes(struct copy *copy, uint64_t revision)
     return status;
 }
 
-/* Copies all changes up to etcd's current revision.  Afterwards the Holdfast cluster has the keys
- * that etcd had at the revision `copy->position`.
- *
- * The last batch is sent even if it is empty.  Holdfast's response to the batch shows whether
- * another etcd-import process has taken over the import. */
+/* Copies all changes up to etcd's current revision, and perhaps some later ones.  Afterwards
+ * `copy->position` is the last revision copied. */
 static int catch_up(struct copy *copy)
 {
     uint64_t revision;
     if (!etcd_revision(copy->etcd, &revision))
         return import_fail_etcd(copy->etcd);
     int status = read_changes(copy, revision);
+    /* The revisions up to `load_end` are sent in pieces, so do not stop before that revision. */
     while (status == COMMAND_OK && copy->position < copy->load_end)
         status = read_changes(copy, copy->load_end);
+    /* Send the queued changes.  Do so even if there are none, because Holdfast's response shows
+     * whether another etcd-import process has taken over the import. */
     return status == COMMAND_OK ? send_batch(copy, IMPORT_APPEND) : status;
 }
 
@@ -337,14 +338,14 @@ static int compare(struct copy *copy, struct survey *survey)
     return IMPORT_INCOMPLETE;
 }
 
-/* Waits until at least QUIET_MIN_MS have passed since `since_ms`, and then fails if a client has
- * written to etcd in that time.  Only puts count as writes, because an expiring lease deletes keys
- * without any client. */
+/* Fails if etcd's clients are still writing.  Observes etcd until at least QUIET_MIN_MS after
+ * `since_ms`, the time at which the caller reset `copy->puts` to 0. */
 static int check_quiet(struct copy *copy, uint64_t since_ms)
 {
     while (clock_monotonic_ms() - since_ms < QUIET_MIN_MS)
         usleep(QUIET_POLL_US);
     int status = catch_up(copy);
+    /* Ignore deletes, because etcd itself deletes keys when their lease expires. */
     if (status != COMMAND_OK || copy->puts == 0)
         return status;
     return command_fail(IMPORT_INCOMPLETE, "etcd is still being written to; stop its clients");

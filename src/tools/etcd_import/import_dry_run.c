@@ -39,8 +39,8 @@ static void print_name(const char *before, const char *name, const char *after)
 
 /* ---- Listing what etcd reveals only over plain HTTP: v2 data, its quota and its flags */
 
-/* Gets the document at `path` from etcd with an HTTP GET.  Returns NULL if etcd does not serve it,
- * or it is too large.  The caller frees the result. */
+/* Sends etcd an HTTP GET for `path`, and returns the response body, which the caller frees.
+ * Returns NULL if the request fails or the body exceeds DOCUMENT_BYTES_MAX. */
 static char *fetch(const struct etcd *etcd, const char *path)
 {
     const struct channel_config *config = &etcd->config;

@@ -124,8 +124,8 @@ static int copy(struct import *import)
     move->to = import->back ? &import->etcd : cluster;
     int status =
         import->back ? import_back(move) : import_run(move, &import->target, import->follow);
-    /* Tell the operator which users need a new password.  Finding them takes one login attempt per
-     * user, so it is done last, when clients are no longer waiting for the import. */
+    /* Passwords cannot be copied, so tell the operator which of the added users need a new one.
+     * This comes last because it is slow, and clients are waiting until the import has finished. */
     if (move->has_added_users)
         import_advise_passwords(move);
     accounts_clear(&move->source);

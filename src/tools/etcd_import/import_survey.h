@@ -1,6 +1,6 @@
-/* import_survey.h - reads all of etcd's keys without copying them, and checks that the keys and
- * values are within Holdfast's limits.  It also prints the messages that all modes of etcd-import
- * share. */
+/* import_survey.h - scans all of etcd's keys, and checks that the keys and values are within
+ * Holdfast's limits.  The scan imports nothing.  This module also prints the messages that all
+ * modes of etcd-import share. */
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_SURVEY_H
 #define TOOLS_ETCD_IMPORT_IMPORT_SURVEY_H
 

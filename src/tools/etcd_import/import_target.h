@@ -1,8 +1,12 @@
 /* import_target.h - sends the steps of an import to the Holdfast cluster that receives the data.
  *
- * An import begins with target_begin, which makes the cluster refuse clients, and ends with the
- * step IMPORT_FINISH.  The comments of enum import_action describe the steps.  Each function
- * returns COMMAND_OK, IMPORT_TAKEN_OVER, or an exit status after printing an error. */
+ * An import begins with target_begin, and ends with the step IMPORT_FINISH (enum import_action).
+ * In between, the Holdfast cluster refuses its clients, because its data is incomplete.
+ *
+ * Each function returns one of these:
+ *   - COMMAND_OK on success.
+ *   - IMPORT_TAKEN_OVER if another etcd-import process has taken over the import.
+ *   - An exit status for any other failure.  The function has then printed an error. */
 #ifndef TOOLS_ETCD_IMPORT_IMPORT_TARGET_H
 #define TOOLS_ETCD_IMPORT_IMPORT_TARGET_H
 
@@ -13,9 +17,9 @@
 struct target {
     struct holdfast *db;
     uint32_t timeout_ms;
-    /* The random id of this run of the import, or 0 if no import is in progress.  While it is
-     * nonzero, the cluster may be refusing its clients, and will do so until the import is finished
-     * or aborted. */
+    /* A random id that identifies this run of etcd-import to the Holdfast cluster.  It is set once
+     * the cluster may have applied IMPORT_BEGIN, and is 0 again after IMPORT_FINISH has
+     * succeeded. */
     uint64_t session;
     /* The remaining fields come from the cluster's response to the most recent step of the
      * import. */

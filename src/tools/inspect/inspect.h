@@ -12,12 +12,15 @@
 /* Text output shows at most this many bytes of a key. */
 enum { KEY_SHOWN_MAX = 128 };
 
-/* These are the values of --table.  The first three are read through the state machine, and the
- * others directly from the table of the same name. */
+/* The values of the flag --table. */
 enum inspect_table {
+    /* These tables are read with the state machine's functions. */
     INSPECT_KV,
     INSPECT_HISTORY,
     INSPECT_LEASES,
+
+    /* These tables are read directly from the state store (TABLE_MEMBERS, TABLE_AUTH, and so
+     * on). */
     INSPECT_MEMBERS,
     INSPECT_AUTH,
     INSPECT_IDEMPOTENCY,

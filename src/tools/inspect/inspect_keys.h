@@ -8,8 +8,8 @@
 #include <holdfast/err.h>
 #include <holdfast/readonly.h>
 
-/* Prints the keys, their history or the leases, depending on inspect->table.  `readonly` is the
- * open state to read from. */
+/* Prints the keys, their history or the leases, depending on inspect->table.  Reads them from the
+ * node's files through the handle `readonly`. */
 MUST_CHECK enum err inspect_walk_keys(struct inspect *inspect, struct readonly *readonly);
 
 #endif

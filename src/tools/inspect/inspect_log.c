@@ -356,7 +356,6 @@ static void write_other_command_json(struct json *json, const struct command *co
         inspect_write_auth(NULL, json, command);
 }
 
-/* Prints the first OPS_SHOWN_MAX operations, and the number of the remaining ones. */
 static void write_ops(FILE *out, const struct command *command)
 {
     for (uint32_t i = 0; i < command->n && i < OPS_SHOWN_MAX; i++) {

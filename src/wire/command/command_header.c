@@ -142,7 +142,7 @@ bool command_uses_keys(struct slice command)
            command_has_type(command, COMMAND_KEEP_LEASE);
 }
 
-bool command_is_idempotent(struct slice command)
+bool command_has_idempotency_key(struct slice command)
 {
     struct command_header header;
     command_split(command, &header);

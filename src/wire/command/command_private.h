@@ -1,7 +1,7 @@
 /* command_private.h - the declarations shared by the files that encode and decode commands.
  *
  * command_decode splits off the command's header, and calls the decoder for the command's type.  It
- * then looks up the lowest cluster version that supports the command. */
+ * rejects a command that needs a newer cluster version than this release supports. */
 #ifndef WIRE_COMMAND_PRIVATE_H
 #define WIRE_COMMAND_PRIVATE_H
 
@@ -30,8 +30,7 @@ struct slice command_split(struct slice command, struct command_header *header);
 /* Each bit stands for one field of struct kv_op.  A set of these bits says which fields an
  * operation uses, or which fields a type of operation or a cluster version allows. */
 enum field {
-    /* The bits up to FIELD_OPTIONS form a one-byte mask in each encoded operation.  The mask says
-     * which of these eight fields are present. */
+    /* Bits 0 to 7 are encoded as one byte in each operation, and say which fields are present. */
     FIELD_NUMBER = 1 << 0,
     FIELD_REVISION = 1 << 1,
     FIELD_LEASE = 1 << 2,
@@ -39,9 +38,9 @@ enum field {
     FIELD_AS_OF = 1 << 4,
     FIELD_END = 1 << 5,
     FIELD_SKIP = 1 << 6,
-    FIELD_OPTIONS = 1 << 7,
-    /* The following bits, up to FIELD_MAX, are encoded in the high byte of the operation's 16-bit
-     * options field.  The low byte of that field holds the operation's `aspect` and `relation`. */
+    FIELD_OPTIONS = 1 << 7, /* The operation has a 16-bit options field. */
+
+    /* Bits 8 to 14 are encoded in that options field, at the same bit positions. */
     FIELD_KEEP_VALUE = 1 << 8,
     FIELD_KEEP_LEASE = 1 << 9,
     FIELD_DEFERRABLE = 1 << 10,
@@ -87,7 +86,8 @@ enum err command_decode_lease(struct slice bytes, struct command *out);
 /* ---- The cluster version that a command needs (version_table.c) */
 
 /* Returns the lowest cluster version that has every feature that the command uses, or UINT16_MAX if
- * no version has them all.  `type` is the first byte of the encoded body. */
+ * no version has them all.  `type` is the command's type as it was encoded.  It can differ from
+ * `command->type`, because decoding turns COMMAND_NEXT into COMMAND_PROGRAM. */
 uint16_t version_of_command(enum command_type type, const struct command *command);
 
 #endif

@@ -22,8 +22,8 @@
 
 enum { HEADER_SIZE = 4, OP_HEADER_SIZE = 8 };
 
-/* The second byte of an encoded program has these flags. */
-enum { FLAGS_OFFSET = 1, PROGRAM_WRITES = 1 << 0, PROGRAM_MUST_BE_READY = 1 << 1 };
+enum { PROGRAM_FLAGS_OFFSET = 1 };
+enum { PROGRAM_FLAG_WRITES = 1 << 0, PROGRAM_FLAG_MUST_BE_READY = 1 << 1 };
 
 /* The bit fields of an encoded operation, from the lowest bit up:
  *   first byte       type (4 bits), scope (2), condition (2)
@@ -82,8 +82,8 @@ static unsigned fields_allowed(const struct kv_op *op)
     case KV_DELETE:
         return keys | condition;
     case KV_GET:
-        /* In struct kv_op, a list's `delimiter` shares a union with `end`, and its `match` shares a
-         * union with `value`.  So they are encoded as FIELD_END and FIELD_VALUE. */
+        /* A get that lists keys encodes its `delimiter` as FIELD_END, and its `match` pattern as
+         * FIELD_VALUE. */
         return keys | flag_if(kv_op_is_list(op), FIELD_END | FIELD_VALUE) |
                (op->deferrable ? FIELD_DEFERRABLE | FIELD_AS_OF
                                : condition | flag_if(!is_one_key, FIELD_NUMBER));
@@ -271,7 +271,7 @@ struct blob *command_encode_program(const struct kv_op *ops, uint32_t n)
     struct blob *blob = blob_new(size);
     struct writer writer = writer_of(blob->data, size);
     write_u8(&writer, COMMAND_PROGRAM);
-    write_u8(&writer, writes ? PROGRAM_WRITES : 0);
+    write_u8(&writer, writes ? PROGRAM_FLAG_WRITES : 0);
     write_u16(&writer, (uint16_t)n);
     for (uint32_t i = 0; i < n; i++)
         write_op(&writer, &ops[i]);
@@ -319,8 +319,8 @@ enum err command_decode_program(struct slice body, struct kv_op *ops, struct com
         writes |= kv_op_writes(&ops[i]);
     }
     *out = (struct command){ .type = COMMAND_PROGRAM, .n = n, .ops = ops };
-    out->must_be_ready = (flags & PROGRAM_MUST_BE_READY) != 0;
-    bool flags_valid = (flags & ~PROGRAM_MUST_BE_READY) == (writes ? PROGRAM_WRITES : 0);
+    out->must_be_ready = (flags & PROGRAM_FLAG_MUST_BE_READY) != 0;
+    bool flags_valid = (flags & ~PROGRAM_FLAG_MUST_BE_READY) == (writes ? PROGRAM_FLAG_WRITES : 0);
     return reader_ended(&reader) && flags_valid ? OK : ERR_CORRUPT;
 }
 
@@ -333,18 +333,18 @@ static bool is_program(struct slice body)
 
 static bool has_flag(struct slice program, unsigned flag)
 {
-    return (((const unsigned char *)program.data)[FLAGS_OFFSET] & flag) != 0;
+    return (((const unsigned char *)program.data)[PROGRAM_FLAGS_OFFSET] & flag) != 0;
 }
 
 bool command_is_readonly_program(struct slice body)
 {
-    return is_program(body) && !has_flag(body, PROGRAM_WRITES);
+    return is_program(body) && !has_flag(body, PROGRAM_FLAG_WRITES);
 }
 
 bool command_must_be_ready(struct slice command)
 {
     struct slice body = command_body(command);
-    return is_program(body) && has_flag(body, PROGRAM_MUST_BE_READY);
+    return is_program(body) && has_flag(body, PROGRAM_FLAG_MUST_BE_READY);
 }
 
 struct blob *command_encode_must_be_ready(struct slice command, bool must_be_ready)
@@ -352,8 +352,8 @@ struct blob *command_encode_must_be_ready(struct slice command, bool must_be_rea
     struct slice body = command_body(command);
     ASSERT(is_program(body));
     struct blob *copy = blob_copy(command);
-    unsigned char *flags = &copy->data[command.size - body.size + FLAGS_OFFSET];
-    *flags =
-        (unsigned char)((*flags & PROGRAM_WRITES) | flag_if(must_be_ready, PROGRAM_MUST_BE_READY));
+    unsigned char *flags = &copy->data[command.size - body.size + PROGRAM_FLAGS_OFFSET];
+    *flags = (unsigned char)((*flags & PROGRAM_FLAG_WRITES) |
+                             flag_if(must_be_ready, PROGRAM_FLAG_MUST_BE_READY));
     return copy;
 }

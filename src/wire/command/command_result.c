@@ -230,8 +230,6 @@ static bool result_err_valid(enum err err)
            err == ERR_KEY_NOT_FOUND || err == ERR_NOT_READY;
 }
 
-/* Returns the number that is encoded with an error: the key's revision for ERR_CONDITION_FAILED, or
- * the key's remaining time to live for ERR_OUT_OF_RANGE. */
 static uint64_t failure_detail(const struct command_result *result)
 {
     if (result->err == ERR_CONDITION_FAILED)

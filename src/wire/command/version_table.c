@@ -16,10 +16,10 @@
 enum {
     /* An upper bound for the values of enum kv_op_type, used as an array size. */
     OP_TYPES = 16,
-    /* Marks an operation type as new in a cluster version.  For example, `[KV_SKIP] = OPERATION |
-     * FIELD_SKIP` in the table below says that the version adds the type KV_SKIP, with one field.
-     * The value must not collide with a bit of enum field. */
-    OPERATION = 1 << 30
+    /* A flag in the table `versions`: the cluster version adds the operation type itself, and not
+     * just new fields for it.  The flag shares a mask with the FIELD_* bits, and must not collide
+     * with them. */
+    NEW_TYPE = 1 << 30
 };
 
 /* What one cluster version adds to the versions before it. */
@@ -27,10 +27,10 @@ struct version {
     /* A bit mask of the commands that this version adds: BIT(type) for each enum command_type. */
     uint64_t commands;
     /* Element t is a bit mask of the fields (enum field) that this version adds to the operation
-     * type t (enum kv_op_type).  The bit OPERATION is set if the type itself is new. */
+     * type t (enum kv_op_type).  The bit NEW_TYPE is set if the type itself is new. */
     unsigned fields[OP_TYPES];
-    /* A bit mask of the key properties that this version newly lets a transaction's condition test:
-     * BIT(aspect) for each enum kv_aspect. */
+    /* A bit mask of the comparisons that this version adds to transactions: BIT(aspect) for each
+     * enum kv_aspect.  An aspect is what is compared, such as a key's value or its revision. */
     uint64_t aspects;
     struct version_rules rules;
 };
@@ -50,22 +50,22 @@ static const struct version versions[CLUSTER_VERSION_NEWEST + 1] = {
                     BIT(COMMAND_BACKUP_VERIFIED) | BIT(COMMAND_JUMP) | BIT(COMMAND_IMPORT) |
                     BIT(COMMAND_LIMITS),
         .fields = {
-            [KV_SET] = OPERATION | FIELD_KEY | CONDITION | FIELD_VALUE | FIELD_LEASE | FIELD_TTL |
+            [KV_SET] = NEW_TYPE | FIELD_KEY | CONDITION | FIELD_VALUE | FIELD_LEASE | FIELD_TTL |
                        FIELD_KEEP_VALUE | FIELD_KEEP_LEASE,
-            [KV_ADD] = OPERATION | FIELD_KEY | CONDITION | FIELD_NUMBER | FIELD_MIN | FIELD_MAX |
+            [KV_ADD] = NEW_TYPE | FIELD_KEY | CONDITION | FIELD_NUMBER | FIELD_MIN | FIELD_MAX |
                        FIELD_LEASE | FIELD_TTL | FIELD_KEEP_LEASE,
-            [KV_DELETE] = OPERATION | KEYS | CONDITION,
-            [KV_GET] = OPERATION | KEYS | CONDITION | FIELD_NUMBER | FIELD_DEFERRABLE |
+            [KV_DELETE] = NEW_TYPE | KEYS | CONDITION,
+            [KV_GET] = NEW_TYPE | KEYS | CONDITION | FIELD_NUMBER | FIELD_DEFERRABLE |
                        FIELD_AS_OF | FIELD_VALUE,
-            [KV_GUARD] = OPERATION | KEYS | FIELD_COMPARISON | FIELD_SKIP | FIELD_HOLDS_IF_EMPTY |
+            [KV_GUARD] = NEW_TYPE | KEYS | FIELD_COMPARISON | FIELD_SKIP | FIELD_HOLDS_IF_EMPTY |
                          FIELD_VALUE | FIELD_NUMBER,
-            [KV_SKIP] = OPERATION | FIELD_SKIP,
-            [KV_REVERT] = OPERATION | KEYS | FIELD_AS_OF | FIELD_REVISION | FIELD_DRY_RUN,
-            [KV_APPEND] = OPERATION | FIELD_KEY | FIELD_SCOPE | FIELD_VALUE | FIELD_LEASE |
+            [KV_SKIP] = NEW_TYPE | FIELD_SKIP,
+            [KV_REVERT] = NEW_TYPE | KEYS | FIELD_AS_OF | FIELD_REVISION | FIELD_DRY_RUN,
+            [KV_APPEND] = NEW_TYPE | FIELD_KEY | FIELD_SCOPE | FIELD_VALUE | FIELD_LEASE |
                           FIELD_TTL,
-            [KV_POP] = OPERATION | KEYS | FIELD_VALUE | FIELD_LEASE | FIELD_TTL | FIELD_NUMBER |
+            [KV_POP] = NEW_TYPE | KEYS | FIELD_VALUE | FIELD_LEASE | FIELD_TTL | FIELD_NUMBER |
                        FIELD_DRY_RUN,
-            [KV_TOUCH] = OPERATION | FIELD_KEY | CONDITION | FIELD_LEASE | FIELD_TTL,
+            [KV_TOUCH] = NEW_TYPE | FIELD_KEY | CONDITION | FIELD_LEASE | FIELD_TTL,
         },
         .aspects = BIT(ASPECT_EXISTS) | BIT(ASPECT_VALUE) | BIT(ASPECT_REVISION) |
                    BIT(ASPECT_CREATE_REVISION) | BIT(ASPECT_VERSION) | BIT(ASPECT_LEASE) |
@@ -85,7 +85,7 @@ const struct version_rules *version_rules(uint16_t version)
  * all. */
 static unsigned version_of_op(const struct kv_op *op)
 {
-    unsigned fields = OPERATION | (command_op_fields(op) & ~(unsigned)FIELD_OPTIONS);
+    unsigned fields = NEW_TYPE | (command_op_fields(op) & ~(unsigned)FIELD_OPTIONS);
     uint64_t aspects = op->aspect != 0 ? BIT(op->aspect) : 0;
     for (unsigned v = CLUSTER_VERSION_FIRST; v <= CLUSTER_VERSION_NEWEST; v++) {
         fields &= ~versions[v].fields[op->type];

@@ -346,9 +346,7 @@ static size_t checked_body_size(const struct frame *frame)
     case FRAME_ACKNOWLEDGED:
         return ACKNOWLEDGED_SIZE;
     }
-    /* Only an invalid type gets here, so this assertion always fails. */
-    ASSERT(frame->type == FRAME_RAFT);
-    return 0;
+    assert_failed(__FILE__, __LINE__, "frame->type is valid");
 }
 
 static void write_forward_reply(struct writer *writer, const struct frame *frame)

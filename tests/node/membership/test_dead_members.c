@@ -80,7 +80,7 @@ static struct dead_facts parse_facts(const char *members, uint32_t fewest_voters
         at->is_voter |= *c == 'v';
         at->is_witness |= *c == 'w';
         at->is_ready |= *c == 'r';
-        at->is_reserved |= *c == 'a';
+        at->has_never_joined |= *c == 'a';
         if (*c == '+' || *c == '-')
             at->down_ms += *c == '+' ? DEAD_MS : DEAD_MS - 1;
         if (*c >= '1' && *c <= '9')

@@ -129,7 +129,7 @@ static double plain_units_of(const struct request_kind *kind, const struct draw 
     for (uint32_t i = 0; i < burst->n; i++) {
         const struct op *op = &burst->requests[i].op;
         if (op->type != OP_WRITE || command_is_readonly(blob_slice(op->write.command)) ||
-            op_waits(op) || op->write.cost != NOT_EXPENSIVE || draw->n_waiting > 0 ||
+            op_waits_for_condition(op) || op->write.cost != NOT_EXPENSIVE || draw->n_waiting > 0 ||
             kind->needs_admin)
             return INFINITY;
         units += UNITS_PER_ORDINARY_ENTRY + per_byte * (double)op->write.command->size;

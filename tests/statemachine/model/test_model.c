@@ -163,7 +163,7 @@ static struct blob *random_limits(struct world *world)
 static struct blob *next_command(struct world *world)
 {
     struct blob *earlier = world->log[random_below(&world->random, world->last + 1)].payload;
-    if (earlier != NULL && command_is_idempotent(blob_slice(earlier)) && one_in(world, 2))
+    if (earlier != NULL && command_has_idempotency_key(blob_slice(earlier)) && one_in(world, 2))
         return blob_ref(earlier);
     if (one_in(world, 100))
         return NULL;

@@ -67,8 +67,8 @@ static void on_token_verified(struct call *call)
     rpc_fail(call, call->op.err == ERR_UNAUTHENTICATED ? FAILED : error_of(call->op.err, NULL));
 }
 
-/* Asks the node to verify `token` before the client gets it.  While the password was being hashed,
- * the user may have expired or got a new password. */
+/* Asks the node to verify the new login token before the client gets it.  While the password was
+ * being hashed, the user's account may have expired, or its password may have changed. */
 static void verify_token(struct call *call, char *token)
 {
     struct login *login = call->rpc->state;

@@ -61,8 +61,9 @@ struct streaming {
  * `range->items`, inside a RangeResponse. */
 struct chunk {
     const struct range_read *range;
-    /* The field of the RangeStream message that holds `response`.  send_page leaves this NULL while
-     * it measures `size`, so that encode_chunk omits the field's tag and length. */
+    /* The field of RangeStreamResponse that contains `response`.  If it is NULL, encode_chunk
+     * writes `response` alone, without the field's tag and length.  That is how `size` is
+     * measured. */
     const ProtobufCFieldDescriptor *field;
     /* The RangeResponse without its keys.  The keys are encoded directly from the current page of
      * `range`. */
@@ -190,12 +191,7 @@ void etcd_delete(struct call *call)
 }
 
 /* Delays the response to Compact until this node has applied the compaction.  Otherwise the
- * client's next serializable read could still see the compacted revisions.  After other writes,
- * such a read waits until this node has reached the write's revision.  That does not work here,
- * because a compaction creates no revision.
- *
- * If the request sets `physical`, the response also waits until this node has deleted the old
- * versions from its disk.  That may take longer than the default timeout. */
+ * client's next serializable read could still see the compacted revisions. */
 static void on_compacted(struct call *call)
 {
     const Etcd__CompactRequest *request = call->rpc->request;
@@ -204,6 +200,8 @@ static void on_compacted(struct call *call)
     call->parameters.consistency = CONSISTENCY_LINEARIZABLE;
     struct op *op = call_prepare(call, OP_BARRIER);
     if (request->physical) {
+        /* Also wait until this node has deleted the old versions from its disk.  That may take
+         * longer than the default timeout. */
         op->read.min_swept_revision = (uint64_t)request->revision;
         call->parameters.timeout_ms = call->worker->api->defaults.timeout_max_ms;
     }

@@ -121,11 +121,9 @@ static void on_renewed(struct call *child)
         send_renewal(call, renewal->id, 0);
     else
         rpc_fail(call, error_of(op->err, NULL));
-    /* Make receive_keepalives run again if it may be waiting for this renewal to finish.  Either it
-     * has stopped reading requests because RENEWALS_MAX were in flight, or the client has finished
-     * sending and the stream can end after the last renewal.  In any other case, the client's next
-     * request makes it run. */
-    if (*in_flight == RENEWALS_MAX || stream_input_ended(call))
+    /* Have receive_keepalives run again, if it must resume reading or finish the stream. */
+    bool has_stopped_reading = *in_flight == RENEWALS_MAX;
+    if (has_stopped_reading || stream_input_ended(call))
         stream_wake(call);
     *in_flight -= 1;
     stream_end_child(call, child);
@@ -161,9 +159,10 @@ void etcd_lease_keepalive(struct call *call)
 /* ---- LeaseTimeToLive, which gets the remaining time from the leader, and optionally lists the
  * lease's keys */
 
-/* Adds a page of the lease's keys to the response.  The whole response is built in memory.
- * Streaming it would take two identical reads of the keys, one to compute the size and one to send
- * them.  But a lease's keys can be listed only as they are now, so the two reads could differ. */
+/* Adds a page of the lease's keys to the response.
+ *
+ * The whole response is built in memory, because gRPC needs its size before sending it.  A separate
+ * pass to measure the size would not work: the keys could change between the passes. */
 static void on_keys_listed(struct call *call)
 {
     const struct list_result *page = &call->op.lease.keys;

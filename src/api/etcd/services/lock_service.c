@@ -130,7 +130,7 @@ void etcd_lock(struct call *call)
         return;
     struct lock_waiter *waiter =
         lock_queue_new_waiter(call, sizeof *waiter, slice_of_field(request->name));
-    waiter->counts_all_keys = true;
+    waiter->uses_etcd_api = true;
     waiter->lease = request->lease != 0 ? (uint64_t)request->lease : random_id();
     waiter->done = on_waited;
     if (request->lease != 0) {
@@ -224,7 +224,8 @@ static struct observer *observer_new(struct call *call)
         return NULL;
     struct observer *observer = rpc_state(call, sizeof *observer);
     call->rpc->clear_state = clear_observer;
-    /* The range from NAME/ up to NAME0 has exactly the keys with the prefix NAME/. */
+    /* Watch all keys with the prefix "NAME/".  Adding 1 to the prefix's last byte gives the
+     * exclusive upper bound. */
     observer->watch.lower = slice_of_field(name_with(call, request->name, '/'));
     observer->watch.upper = slice_of_field(name_with(call, request->name, '/' + 1));
     observer->watch.keys_only = true;
@@ -253,10 +254,8 @@ static void on_leader_read(struct call *call)
     }
 }
 
-/* Finds the winner of an election of etcd's Election service, which is the candidate with the
- * oldest key, and passes it to `done`.  The candidates' keys are read at the revision in
- * observer->watch.next.  That field is zero on the first call, which selects the latest
- * revision. */
+/* Finds the election's leader, and passes it to `done`.  The leader is the candidate with the
+ * oldest key. */
 static void read_leader(struct call *call, void (*done)(struct call *, Etcd__LeaderResponse *))
 {
     struct observer *observer = call->rpc->state;
@@ -264,6 +263,8 @@ static void read_leader(struct call *call, void (*done)(struct call *, Etcd__Lea
     observer->candidates = (struct range_read){
         .request = &observer->oldest,
         .keys = { true, observer->watch.lower, observer->watch.upper },
+        /* Read at the watch's position in the history.  The position is zero at first, which
+         * selects the latest revision. */
         .view = observer->watch.next,
     };
     range_measure(call, &observer->candidates, on_leader_read);
@@ -297,9 +298,8 @@ static void on_candidates_changed(struct call *call)
         return;
     }
     observer->watch.next = kv_view_at(first.item.revision);
-    /* Free the changes that the watch returned, because only their first revision was needed.  The
-     * next step runs only when the client can take more output, so a slow client could otherwise
-     * keep them in memory for a long time. */
+    /* Only the revision of the first change was needed, so free the changes now.  Otherwise they
+     * would stay in memory until the client can take more output, which may take long. */
     op_clear_result(&call->op);
     observer->busy = false;
     stream_wake(call);

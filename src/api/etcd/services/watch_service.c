@@ -2,25 +2,17 @@
  * stream, and each watcher reports the changes in one key range.
  *
  * A watcher is a cursor into the stored history of changes.  It asks the node for the next page of
- * changes, sends them as events, and asks again.  Watchers that get the same page also share its
- * encoded events (change_page.h), so only the few other fields of a response are encoded for each.
+ * changes, sends them as events, and asks again.
  *
  * A slow client must not cost memory.  So if the client has not read its earlier responses, the
- * watcher drops the page and moves its cursor back.  The watcher is then *stalled*, and reads the
- * same changes again later.
+ * watcher drops the page, and reads the same changes again later.
  *
  * A response must contain only whole revisions, because a client that reconnects resumes after the
- * revision of its last event.  gRPC needs a message's size in advance, so a revision that is larger
- * than a page is read twice.  The first pass skips the values and only computes the size.  The
- * second pass sends the revision page by page.  During that pass the watcher is the stream's
- * *exclusive sender*, and nothing else may be sent on the stream.
+ * revision of its last event.  If one revision's changes fill several pages, they still form one
+ * response, and the stream's other watchers wait until it has been sent.
  *
  * A client may ask for a *progress response*.  A progress response with revision R promises that
- * every watcher on the stream has sent all events up to R, and no later event.  For example, with R
- * = 10:
- *
- *   watcher A has sent up to revision 7      it is *lagging*, and must send 8 to 10 first
- *   watcher B finds an event at revision 11  it is *held* until the progress response is sent */
+ * every watcher on the stream has sent all events up to R, and none above R. */
 #include "../../call.h"
 #include "../arena.h"
 #include "../encoder.h"
@@ -65,7 +57,7 @@ struct event_format {
     bool fragments;
 };
 
-/* The events of one WatchResponse.  They may come from several pages of changes. */
+/* The events of one WatchResponse.  Fetching them from the node may take several reads. */
 struct event_batch {
     uint64_t end;      /* The response has only events with a revision below `end`. */
     uint64_t term;     /* The Raft term for the response's header. */
@@ -77,9 +69,8 @@ struct event_batch {
 struct watcher {
     RB_ENTRY(watcher) by_id;
     TAILQ_ENTRY(watcher) link;
-    /* The list in which the watcher is waiting, or NULL.  Its stream has two such lists:
-     *   stalled   the watcher had to drop its changes, because the stream could not send them
-     *   held      the watcher's next event must not be sent before a pending progress response */
+    /* The list in which the watcher waits until it may send events again: `stalled` or `held` of
+     * struct watching.  NULL if the watcher is in neither list. */
     struct watchers *list;
     /* `stream` is the client's Watch call.  `call` is a child call of `stream`, and reads the
      * changes for this watcher. */
@@ -92,7 +83,7 @@ struct watcher {
     /* If `wants_progress_notify` is set, the time at which the next periodic progress notification
      * is due. */
     uint64_t notify_due_ms;
-    bool wants_progress_notify; /* True if the client has set `progress_notify` for this watcher. */
+    bool wants_progress_notify;
     /* True while the watcher reads changes for a second time.  It had to drop them the first time,
      * because its stream could not send them. */
     bool is_rereading;
@@ -119,16 +110,15 @@ struct watching {
      * The client's next request waits meanwhile. */
     bool busy;
     uint64_t sent_revision; /* The highest revision in the header of any response so far. */
-    /* The revision that a pending progress response will report, or 0 if none is pending.  A client
-     * requests that response to learn up to which revision all events have been sent. */
+    /* The revision that the pending progress response will report, or 0 if none is pending.  A
+     * progress response tells the client that all events up to that revision have been sent. */
     uint64_t progress_revision;
     /* The number of watchers that have not yet sent all events up to `progress_revision`.  The
      * pending progress response is sent when this number reaches 0. */
     size_t n_lagging;
     struct watchers stalled; /* The watchers that wait until the stream can send again. */
-    /* The watchers whose next event has a revision above `progress_revision`.  They wait until the
-     * pending progress response has been sent, because that response promises that no later event
-     * precedes it. */
+    /* The watchers whose next event has a revision above `progress_revision`.  They wait, because
+     * the progress response must reach the client before any such event. */
     struct watchers held;
     unsigned n_rereading; /* How many watchers are rereading changes that they had to drop. */
     /* The watcher that is reading a revision with too many events for one read, or NULL.  Its
@@ -251,8 +241,8 @@ static size_t measure_piece(struct piece *piece, uint64_t end, uint64_t bytes_ma
     return to;
 }
 
-/* Counts the events in one page of changes, and adds their number to `batch->n` and their size to
- * `batch->bytes`.  This works even if the page was read without values. */
+/* Adds the number of events in `changes` to `batch->n`, and their encoded size to `batch->bytes`.
+ * The values need not be loaded, because each change records the size of its value. */
 static void events_measure(const struct event_format *format, struct change_page *changes,
                            struct event_batch *batch)
 {
@@ -298,8 +288,8 @@ static struct blob *events_as_json(void *piece)
     return text;
 }
 
-/* Returns a new reference to the encoded events of `piece`.  Another watcher may have encoded
- * them. */
+/* Returns a new reference to the events of `piece`, encoded as protobuf or JSON.  The result is
+ * cached in `piece->changes`, so watchers that send the same events encode them only once. */
 static struct blob *encoded_events(struct piece *piece)
 {
     const struct change_format format = {
@@ -353,12 +343,12 @@ static void send_piece(struct call *stream, struct piece piece, struct event_bat
         batch->message_size = 0;
 }
 
-/* Sends the watch events in `changes` to the client.  events_measure must already have recorded the
- * number and size of all the response's events in `batch`.  The stream fails if the events no
- * longer match that size.
+/* Sends the watch events in `changes` to the client, as all or part of one response.  `batch`
+ * must hold the number and the size of that response's unsent events (events_measure), and is
+ * reduced by what is sent.
  *
- * A large response takes several calls, one for each page of changes, and batch->n counts the
- * events that remain.  Send nothing else on the stream until batch->n is 0. */
+ * If batch->n is still above 0 afterwards, call again with the next page of changes, and send
+ * nothing else on the stream in between. */
 static void events_send(struct call *stream, const struct event_format *format,
                         struct change_page *changes, struct event_batch *batch)
 {
@@ -367,11 +357,12 @@ static void events_send(struct call *stream, const struct event_format *format,
         at = measure_piece(&piece, batch->end, format->fragments ? FRAGMENT_BYTES : UINT64_MAX);
         if (piece.n == 0)
             return;
-        /* The size of the response was computed earlier, and has already been announced to the
-         * client.  A compaction since then may have removed the events' previous values.  Fail if
-         * the events no longer add up to the announced size. */
-        if (piece.n > batch->n || piece.bytes > batch->bytes ||
-            (piece.n == batch->n && piece.bytes != batch->bytes)) {
+        /* The client has already been told the response's size, so fail if the events no longer
+         * add up to it.  Their size changes if a compaction has since removed the old values
+         * (etcd's prev_kv) that they include. */
+        bool exceeds_announced_size = piece.n > batch->n || piece.bytes > batch->bytes;
+        bool ends_at_wrong_size = piece.n == batch->n && piece.bytes != batch->bytes;
+        if (exceeds_announced_size || ends_at_wrong_size) {
             rpc_fail(stream, ETCD_VIEW_CHANGED);
             return;
         }
@@ -443,9 +434,9 @@ static void cancel(struct watcher *watcher, Etcd__WatchResponse response)
     drop(watcher);
 }
 
-/* Handles an error from the node.  A compaction or a denial of access cancels only this watcher.
- * Any other error closes the whole stream, so that the client reconnects, perhaps to another
- * node. */
+/* Handles an error from the node.  If the watcher's events were compacted away, or access is
+ * denied, cancels only this watcher.  Any other error closes the whole stream, so that the client
+ * reconnects, perhaps to another node. */
 static void fail(struct watcher *watcher, enum err err, bool is_new)
 {
     Etcd__WatchResponse response = { .created = is_new };
@@ -489,16 +480,12 @@ static void read_changes(struct watcher *watcher)
 {
     struct watching *watching = watching_of(watcher);
     struct call *call = watcher->call;
-    /* Normally the read waits for a new change.  It must return at once in three cases, because the
-     * stream is waiting for this watcher:
-     *   - `is_rereading`: it is rereading changes that it had to drop.  Only REREADING_MAX watchers
-     *     may do so at once, so others may be waiting to start.
-     *   - `exclusive_sender`: it has sent part of a large revision, and no other watcher may send
-     *     meanwhile.
-     *   - `progress_revision`: the client has asked for a progress response, which is held back
-     *     until every watcher has passed that revision. */
-    watcher->cursor.no_wait = watcher->is_rereading || watching->exclusive_sender == watcher ||
-                              watcher->next_revision <= watching->progress_revision;
+    bool blocks_stream = watching->exclusive_sender == watcher;
+    bool delays_progress_response = watcher->next_revision <= watching->progress_revision;
+    /* A read normally waits until a key changes, which may take forever.  It must return at once
+     * if other watchers or a progress response are waiting for this watcher.  So must a read
+     * that only fetches dropped changes again. */
+    watcher->cursor.no_wait = watcher->is_rereading || blocks_stream || delays_progress_response;
     watcher->read_from = watcher->cursor.next;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
     call->parameters.timeout_ms =
@@ -538,11 +525,11 @@ static uint64_t deliver(struct watcher *watcher, struct change_page *changes, ui
         move_to_list(watcher, &watching->held);
         return first;
     }
-    /* The changes of revision `first` did not all fit into this page.  They must still go into a
-     * single response, and its size must be known before sending begins.  So send nothing yet.  The
-     * watcher now reads the revision twice: without values to compute the size, and then with
-     * values to send it page by page. */
-    if (first == end) {
+    bool page_ends_within_first_revision = first == end;
+    if (page_ends_within_first_revision) {
+        /* The revision's events fill several pages, but must go out as one gRPC message, which
+         * begins with its size.  So first read all those pages just to add up the size.  That
+         * needs only the lengths of the values, not their bytes. */
         begin_batch(watcher, first + 1);
         watching->exclusive_sender = watcher;
         watcher->cursor.keys_only = true;
@@ -558,8 +545,8 @@ static uint64_t deliver(struct watcher *watcher, struct change_page *changes, ui
     return end;
 }
 
-/* Sends a progress notification if the client has been sent no event of this watcher for a whole
- * interval.  A change that the watcher's filters drop does not count as an event. */
+/* Sends the periodic progress notification if it is due.  Each event that the watcher sends
+ * postpones the notification, but a change that its filters drop does not. */
 static void notify(struct watcher *watcher)
 {
     const struct watching *watching = watching_of(watcher);
@@ -582,11 +569,10 @@ static void end_sending(struct watcher *watcher)
     stream_wake(watcher->stream);
 }
 
-/* A large revision is read twice: first to compute the size of the response, and then to send it.
- * This function adds one page of changes to the size.  After the last page, it moves the cursor
- * back for the second pass, which includes the values.  Returns false if the watcher was
- * cancelled. */
-static bool on_page_measured(struct watcher *watcher, struct change_page *changes)
+/* A revision with several pages of changes is read twice: first to compute the response's size,
+ * and then to send it.  This function counts one page of the first pass.  If the total is too
+ * large for gRPC, it cancels the watcher and returns false. */
+static bool on_page_to_measure(struct watcher *watcher, struct change_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
     events_measure(&watcher->format, changes, batch);
@@ -600,14 +586,15 @@ static bool on_page_measured(struct watcher *watcher, struct change_page *change
                                                            "2 GiB: watch with `fragment`") });
         return false;
     }
+    /* The size is now known.  Read the revision again, this time with its values, to send it. */
     watcher->cursor.keys_only = false;
     move_cursor(watcher, batch->end - 1);
     return true;
 }
 
-/* Sends the client one page of changes, from a revision that is too large for a single page.
- * Returns false if the stream's output is full, so that the watcher must not read the next page
- * yet.  on_ready resumes the watcher once the output has drained. */
+/* Sends one page of a revision whose changes fill several pages.  Returns true if the watcher may
+ * read the next page now.  Returns false if the stream's output is full; on_ready resumes the
+ * watcher when there is room. */
 static bool on_page_to_send(struct watcher *watcher, struct change_page *changes)
 {
     struct event_batch *batch = &watching_of(watcher)->batch;
@@ -643,14 +630,14 @@ static void on_read_failed(struct watcher *watcher, enum err err)
     if (watching->exclusive_sender == NULL || !is_refusal) {
         fail(watcher, err, false);
     } else if (watching->exclusive_sender == watcher) {
-        /* The read failed while this watcher's message was only partly sent.  The message cannot be
-         * completed, and nothing can follow half a message, not even a response that cancels the
-         * watch.  So fail the whole gRPC stream with an error that makes the client retry.  The
-         * client gets `err` when it resumes the watch. */
+        /* This watcher has sent part of a message, and cannot complete it.  No response can follow
+         * half a message, so `err` cannot be reported.  Close the stream with an error that makes
+         * the client retry.  The resumed watch then runs into `err` again, and reports it. */
         rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
     } else {
-        /* Another watcher's message is partly sent, so this watcher's cancel response must wait.
-         * Rewind the cursor, so that the read is repeated later and fails with the same error. */
+        /* The error cancels this watcher, but the client cannot be told while another watcher's
+         * message is partly sent.  So repeat the read later.  It will fail again, and the watcher
+         * is cancelled then. */
         watcher->cursor.next = watcher->read_from;
         end_rereading(watcher);
         move_to_list(watcher, &watching->stalled);
@@ -676,8 +663,8 @@ static void on_changes(struct call *call)
         on_read_failed(watcher, call->op.err);
         return;
     }
-    /* Take the reference to the changes out of call->op, so that it can be released below.  The
-     * page would otherwise stay allocated until the watcher's next read, which may have to wait. */
+    /* Take ownership of the page of changes, so that op_clear_result does not free it before it
+     * is processed below. */
     struct change_page *changes = call->op.watch.page;
     call->op.watch.page = NULL;
     op_clear_result(&call->op);
@@ -685,7 +672,7 @@ static void on_changes(struct call *call)
     if (watching_of(watcher)->exclusive_sender != watcher)
         keep_reading = on_page(watcher, changes);
     else if (watcher->cursor.keys_only)
-        keep_reading = on_page_measured(watcher, changes);
+        keep_reading = on_page_to_measure(watcher, changes);
     else
         keep_reading = on_page_to_send(watcher, changes);
     change_page_unref(changes);
@@ -747,9 +734,8 @@ static struct watcher *new_watcher(struct call *call, const Etcd__WatchCreate *r
     size_t size = sizeof(struct watcher) + lower.size + upper.size + 1;
     struct call *child = stream_child(call, size);
     struct watcher *watcher = child->ctx;
-    /* The child call inherits `is_confirmed` from the stream.  That flag makes the node accept the
-     * stream's token even after the user's password has changed, so that existing watchers keep
-     * running.  Such an outdated token must not create a new watcher, so clear the flag. */
+    /* Make the node verify the stream's token again for the new watcher.  After a change of
+     * password, the old token keeps existing watchers running, but must not create new ones. */
     child->op.credential.is_confirmed = false;
     watcher->stream = call;
     watcher->call = child;
@@ -840,12 +826,10 @@ static void begin_progress(struct call *call)
     RB_FOREACH (watcher, watcher_tree, &watching->all) {
         if (watcher->next_revision > watching->progress_revision)
             continue;
-        /* The progress response must wait until this watcher is known to have no more events up to
-         * `watching->progress_revision`.  The watcher learns that only when its pending read
-         * completes, and a read of keys that do not change keeps waiting.  So cancel the read.  The
-         * node then completes the read without an error, and advances the watcher's position to the
-         * latest revision. */
         watching->n_lagging++;
+        /* The progress response must wait until this watcher has reached `revision`.  But the
+         * watcher's read may be waiting for a change that never comes, so cancel the read.  A
+         * cancelled read succeeds, and advances the watcher to the latest revision. */
         atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }
     if (watching->n_lagging > 0)

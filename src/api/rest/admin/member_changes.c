@@ -125,8 +125,7 @@ static raft_id subject_of(const struct member_change *change, const struct confi
     return id;
 }
 
-/* Sends the response to a completed change.  The response to an addition includes the cluster's
- * initial members, because a joining node needs them to replay the log from its first entry. */
+/* Sends the response to a completed membership change. */
 static void on_changed(struct call *call)
 {
     if (call->op.err != OK) {
@@ -145,6 +144,8 @@ static void on_changed(struct call *call)
         info_write_cluster(&out, &call->worker->api->identity);
         json_id(&out, "id", subject_of(call_member_change(call), now));
         write_configuration(&out, "members", now);
+        /* A joining node replays the log from its first entry, so it must start with the
+         * configuration that the cluster had at that entry. */
         write_configuration(&out, "first_members", cluster->knows_first ? &cluster->first : now);
     }
     call_reply_object(call, 200, &out);
@@ -215,32 +216,38 @@ static bool read_address(const struct json_value *value, struct member_change *c
 
 enum { RECENT_CONTACT_MS = 1000 };
 
-/* Returns true if a joining node may have `name`.  Otherwise returns false, with the error in
- * `problem`.  A name that a member already has is refused, except in three cases:
- *   - The joining node replaces a member of that name, and so inherits the name.
- *   - The name belongs to a learner at the joining node's own address.  That learner is
- *     presumably left over from the same node's earlier attempt to join.
- *   - The name belongs to a voter at the joining node's own address, and the request names no
- *     member to replace.  The leader refuses that address, unless the voter is dead
- *     (--remove-dead-after).  The joining node then replaces the voter. */
+static bool another_node_is_replacing(const struct node_cluster *cluster, raft_id replaced_id,
+                                      const struct member_change *change)
+{
+    const struct node_member *members = cluster->at;
+    for (uint32_t i = 0; i < cluster->n; i++)
+        if (members[i].replaces == replaced_id && members[i].id != change->new_id &&
+            strcmp(members[i].raft_addr, change->raft_addr) != 0)
+            return true;
+    return false;
+}
+
+/* Returns true if the joining node may have `name`.  Returns false, with the error in `problem`, if
+ * the name belongs to another member. */
 static bool name_is_free(const struct node_cluster *cluster, struct slice name,
                          const struct member_change *change, struct problem *problem)
 {
     const struct node_member *members = cluster->at;
     const struct node_member *replaced =
         change->type == MEMBER_REPLACE ? info_find_member(cluster, change->id) : NULL;
-    for (uint32_t i = 0; replaced != NULL && i < cluster->n; i++)
-        if (members[i].replaces == replaced->id && members[i].id != change->new_id &&
-            strcmp(members[i].raft_addr, change->raft_addr) != 0)
-            /* Another node is already replacing the member `replaced`, and will inherit its name.
-             * So the joining node has no right to that name. */
-            replaced = NULL;
-    if (replaced != NULL && slice_equal(name, slice_text(replaced->name)))
+    /* The joining node may take over the name of the member that it replaces, unless a different
+     * node is already replacing that member. */
+    if (replaced != NULL && !another_node_is_replacing(cluster, replaced->id, change) &&
+        slice_equal(name, slice_text(replaced->name)))
         return true;
     for (uint32_t i = 0; i < cluster->n; i++) {
         bool is_in_change = members[i].id == change->id || members[i].id == change->new_id;
         bool has_same_address = strcmp(members[i].raft_addr, change->raft_addr) == 0;
+        /* A learner at the joining node's address is presumably left over from that node's earlier
+         * attempt to join. */
         bool is_earlier_attempt = !members[i].voter && has_same_address;
+        /* The leader decides whether a node may join at a voter's address.  It replaces the voter
+         * if that voter is dead (--remove-dead-after), and otherwise refuses the request. */
         bool is_left_to_leader = has_same_address && change->type == MEMBER_ADD;
         if (!slice_equal(name, slice_text(members[i].name)) || is_in_change || is_earlier_attempt ||
             is_left_to_leader)
@@ -325,11 +332,9 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
                                            .joiner_addr = change->raft_addr };
     if (values[BODY_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
-        /* The lookup of --replace has failed, so the request fails.  Try to give a more useful
-         * error than "no such member".  For example, node D once joined with --replace=C, has since
-         * lost its disk, and restarts with the same flags.  C is long gone, and the member to
-         * replace is now the old D.  name_is_free finds that member by name, and overwrites
-         * `problem` with an error that points to it. */
+        /* The joining node's --replace flag names no current member.  If a member has the joining
+         * node's name, that member is probably the one to replace.  name_is_free then overwrites
+         * `problem` with a more helpful error, which suggests --replace=<that member's id>. */
         if (values[BODY_NAME].present && problem->err == ERR_NO_MEMBER)
             name_is_free(cluster, values[BODY_NAME].text, change, problem);
         return false;
@@ -358,22 +363,27 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
     return true;
 }
 
-/* Returns false, with the error in `problem`, if a join request was sent with a TLS certificate
- * that does not cover the sender's raft address.
- *
- * The sender is normally the joining node J.  But if a firewall keeps J from connecting, this node
- * connects to J, checks J's certificate, fetches the request, and sends the request to itself
- * (src/server/bootstrap/question.h).  RAFT_ADDR_HEADER then names this node, and the certificate is
- * checked against this node's address. */
+/* Returns the raft address of the node that sent this join request.  The request's TLS certificate
+ * must name the host of that address. */
+static const char *sender_raft_addr(const struct call *call, const struct member_change *change)
+{
+    const char *own_addr = call->worker->api->identity.raft_addr;
+    const char *header = http_request_header(call->http, RAFT_ADDR_HEADER);
+    /* If a firewall keeps the joining node from connecting to us, we fetch its request and send it
+     * to our own raft port (src/server/bootstrap/question.h).  The request then arrives with our
+     * own certificate.  We checked the joining node's certificate during the fetch. */
+    bool is_from_self = header != NULL && strcmp(header, own_addr) == 0;
+    return is_from_self ? own_addr : change->raft_addr;
+}
+
+/* Returns false, with the error in `problem`, if a node has sent this join request with a TLS
+ * certificate that does not name that node's host. */
 static bool certificate_matches(const struct call *call, const struct member_change *change,
                                 struct problem *problem)
 {
     char host[256], why[ADDRESS_WHY_MAX];
     uint16_t port;
-    const char *own_addr = call->worker->api->identity.raft_addr;
-    const char *sender = http_request_header(call->http, RAFT_ADDR_HEADER);
-    const char *sender_addr =
-        sender != NULL && strcmp(sender, own_addr) == 0 ? own_addr : change->raft_addr;
+    const char *sender_addr = sender_raft_addr(call, change);
     if (!call->from_node || (address_parse(sender_addr, false, host, &port, why) &&
                              http_request_matches_host(call->http, host)))
         return true;

@@ -1,9 +1,8 @@
 /* member_lookup.c - finds the member that a request names.
  *
  * Member ids are unique, but names need not be.  A cluster's initial members announce their names
- * only after the cluster has formed, so machines that were cloned from one template can all have
- * the same name.  A request that could mean several members is refused, because a guess could
- * remove the wrong member. */
+ * only after the cluster has formed, when it is too late to reject a duplicate.  A request that
+ * could mean several members is refused, because a guess could remove the wrong member. */
 #include "member_lookup.h"
 
 #include "../../monitoring/node_info.h"
@@ -29,17 +28,19 @@ static bool matches_text(const struct node_member *member, struct slice text)
                              slice_equal(text, slice_text(member->raft_addr)));
 }
 
-/* While a new member replaces an old one, a query may match both, but should find only one.
- * Returns true if `member` is the one to leave out of `matches`.  That is the old member if
- * `prefers_successor` is set, and otherwise the new member. */
-static bool is_other_side_of_replacement(const struct matches *matches,
-                                         const struct node_member *member, bool prefers_successor)
+static bool contains_successor_of(const struct matches *matches, const struct node_member *member)
 {
-    for (uint32_t i = 0; i < matches->n; i++) {
-        const struct node_member *other = matches->at[i];
-        if (prefers_successor ? other->replaces == member->id : member->replaces == other->id)
+    for (uint32_t i = 0; i < matches->n; i++)
+        if (matches->at[i]->replaces == member->id)
             return true;
-    }
+    return false;
+}
+
+static bool contains_predecessor_of(const struct matches *matches, const struct node_member *member)
+{
+    for (uint32_t i = 0; i < matches->n; i++)
+        if (member->replaces == matches->at[i]->id)
+            return true;
     return false;
 }
 
@@ -51,7 +52,10 @@ static struct matches find_matches(const struct node_cluster *cluster,
         if (at->id != query->joiner_id && matches_text(at, query->text))
             all.at[all.n++] = at;
     for (uint32_t i = 0; i < all.n; i++) {
-        if (is_other_side_of_replacement(&all, all.at[i], query->prefers_successor))
+        /* While a new member (the successor) replaces an old one, both may have the same name and
+         * address.  Keep only one of the two. */
+        if (query->prefers_successor ? contains_successor_of(&all, all.at[i])
+                                     : contains_predecessor_of(&all, all.at[i]))
             continue;
         wanted.at[wanted.n++] = all.at[i];
         if (query->joiner_addr != NULL && strcmp(all.at[i]->raft_addr, query->joiner_addr) == 0)

@@ -13,11 +13,11 @@ struct member_query {
     /* While a learner replaces a member, the two may share a name and an address.  The query then
      * means the learner if this flag is set, and otherwise the member that is being replaced. */
     bool prefers_successor;
-    /* The id and the address of a joining node that asks which member it is to replace.  They are 0
-     * and NULL in any other query.  The lookup skips the member `joiner_id`, so that the node does
-     * not find itself.  If several members match `text`, the lookup prefers the one at
-     * `joiner_addr`. */
+    /* The id of the joining node, or 0 if the request is not a join.  The lookup skips this id, so
+     * that a node cannot replace itself. */
     raft_id joiner_id;
+    /* The joining node's raft address, or NULL.  If several members match `text`, the lookup
+     * prefers the one at this address. */
     const char *joiner_addr;
 };
 

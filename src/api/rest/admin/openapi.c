@@ -39,8 +39,7 @@ static const char *text_of(const cJSON *object, const char *name)
     return cJSON_GetStringValue(cJSON_GetObjectItem(object, name));
 }
 
-/* Returns the member `name` of `parent`, after adding it as an empty object if it is missing. */
-static cJSON *object_in(cJSON *parent, const char *name)
+static cJSON *get_or_add_object(cJSON *parent, const char *name)
 {
     cJSON *found = cJSON_GetObjectItem(parent, name);
     return found != NULL ? found : cJSON_AddObjectToObject(parent, name);
@@ -66,12 +65,13 @@ static void add_content(cJSON *to, const cJSON *bodies)
     cJSON_ArrayForEach(body, bodies)
     {
         const char *name = body->valuestring;
-        cJSON *content = object_in(to, "content");
+        cJSON *content = get_or_add_object(to, "content");
         if (strchr(name, '/') != NULL)
-            object_in(content, name);
+            get_or_add_object(content, name);
         else
-            add_reference(object_in(object_in(content, "application/json"), "schema"), "schemas",
-                          name);
+            add_reference(
+                get_or_add_object(get_or_add_object(content, "application/json"), "schema"),
+                "schemas", name);
     }
 }
 
@@ -84,7 +84,7 @@ static void add_parameters(cJSON *list, const struct route *route, const cJSON *
         cJSON_AddStringToObject(parameter, "name", name);
         cJSON_AddStringToObject(parameter, "in", "path");
         cJSON_AddTrueToObject(parameter, "required");
-        cJSON_AddStringToObject(object_in(parameter, "schema"), "type", "string");
+        cJSON_AddStringToObject(get_or_add_object(parameter, "schema"), "type", "string");
     }
     for (uint64_t bit = 1; bit != 0; bit <<= 1)
         if ((route->parameters & bit) != 0 && parameters_name(bit) != NULL)
@@ -102,7 +102,7 @@ static void add_responses(cJSON *responses, const struct route *route, const cJS
     const cJSON *status;
     cJSON_ArrayForEach(status, returns)
     {
-        cJSON *response = object_in(responses, status->string);
+        cJSON *response = get_or_add_object(responses, status->string);
         const char *meaning = "The check failed.";
         if (status->string[0] == '2')
             meaning = "Success.";
@@ -112,16 +112,17 @@ static void add_responses(cJSON *responses, const struct route *route, const cJS
         add_content(response, status);
     }
     if (route->parameters & PARAM_REDIRECT)
-        add_reference(object_in(responses, "307"), "responses", "Redirect");
-    add_reference(object_in(responses, "default"), "responses", "Failure");
+        add_reference(get_or_add_object(responses, "307"), "responses", "Redirect");
+    add_reference(get_or_add_object(responses, "default"), "responses", "Failure");
 }
 
 static void add_operation(cJSON *paths, const struct route *route, const cJSON *entry)
 {
     const cJSON *takes = cJSON_GetObjectItem(entry, "takes");
     const cJSON *body = takes != NULL ? takes : cJSON_GetObjectItem(entry, "may_take");
-    /* A route may serve several paths, such as .../promote and .../replace.  openapi.json then has
-     * one entry for each of them, which names its path in the member "path". */
+    /* One route may serve several paths, such as .../promote and .../replace.  The source file
+     * openapi.json then has one `entry` per path, and the entry's "path" overrides the path in the
+     * route's label. */
     const char *variant = text_of(entry, "path");
     char method[WORD_MAX], path[WORD_MAX];
     int n = sscanf(route->label, "%127s %127[^?]", method, path);
@@ -129,7 +130,8 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
     for (char *at = method; *at != '\0'; at++)
         *at = (char)tolower((unsigned char)*at);
 
-    cJSON *operation = object_in(object_in(paths, variant != NULL ? variant : path), method);
+    cJSON *operation =
+        get_or_add_object(get_or_add_object(paths, variant != NULL ? variant : path), method);
     cJSON_AddStringToObject(operation, "operationId", entry->string);
     cJSON_AddStringToObject(operation, "summary", text_of(entry, "summary"));
     if (route->needs == NEEDS_PROBE || route->needs == NEEDS_NOTHING ||
@@ -138,10 +140,12 @@ static void add_operation(cJSON *paths, const struct route *route, const cJSON *
     add_parameters(cJSON_AddArrayToObject(operation, "parameters"), route,
                    cJSON_GetObjectItem(entry, "headers"));
     if (body != NULL) {
-        cJSON_AddBoolToObject(object_in(operation, "requestBody"), "required", takes != NULL);
-        add_content(object_in(operation, "requestBody"), body);
+        cJSON_AddBoolToObject(get_or_add_object(operation, "requestBody"), "required",
+                              takes != NULL);
+        add_content(get_or_add_object(operation, "requestBody"), body);
     }
-    add_responses(object_in(operation, "responses"), route, cJSON_GetObjectItem(entry, "returns"));
+    add_responses(get_or_add_object(operation, "responses"), route,
+                  cJSON_GetObjectItem(entry, "returns"));
 }
 
 /* Builds the whole OpenAPI document, and returns its text in a new allocation.  Returns NULL if
@@ -151,12 +155,12 @@ static char *describe(const struct api *api)
     cJSON *document = cJSON_ParseWithLength((const char *)api_openapi_json, api_openapi_json_size);
     cJSON *operations = cJSON_DetachItemFromObject(document, "operations");
     const cJSON *entry;
-    cJSON_AddStringToObject(object_in(document, "info"), "version", PACKAGE_VERSION);
+    cJSON_AddStringToObject(get_or_add_object(document, "info"), "version", PACKAGE_VERSION);
     for (size_t i = 0; i < api->n_routes; i++) {
         cJSON_ArrayForEach(entry, operations)
         {
             if (strcmp(text_of(entry, "route"), api->routes[i].label) == 0)
-                add_operation(object_in(document, "paths"), &api->routes[i], entry);
+                add_operation(get_or_add_object(document, "paths"), &api->routes[i], entry);
         }
     }
     char *text = cJSON_PrintUnformatted(document);
