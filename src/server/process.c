@@ -14,7 +14,6 @@
 #include "bootstrap/former_data.h"
 #include "bootstrap/join.h"
 #include "bootstrap/locate_members.h"
-#include "bootstrap/question.h"
 #include "bootstrap/survivor_notice.h"
 #include "cluster_log.h"
 #include "damage.h"
@@ -574,13 +573,12 @@ static void withdraw_copy(struct process *process, const char *why)
 static void on_raft_port_request(void *arg, struct http_request *request)
 {
     struct process *process = arg;
-    const char *outdated = donor_find_outdated(process, request);
-    if (outdated != NULL) {
-        question_refuse(request);
-        withdraw_copy(process, outdated);
-    } else if (!survivor_notice_receive(process->node, request)) {
+    const char *outdated;
+    if (!donor_refuse_request(process, request, &outdated) &&
+        !survivor_notice_receive(process->node, request))
         api_handle(process->api, request);
-    }
+    if (outdated != NULL)
+        withdraw_copy(process, outdated);
 }
 
 static int open_api(struct process *process)
@@ -760,7 +758,7 @@ static void on_upkeep_timer(int fd, short what, void *arg)
     node_status(process->node, &status);
     if (process->options.rejoin)
         server_sweep_old_directories(process, &status);
-    const char *outdated = donor_find_outdated(process, NULL);
+    const char *outdated = donor_find_outdated(process);
     if (outdated != NULL) {
         withdraw_copy(process, outdated);
         return;
@@ -884,6 +882,7 @@ int server_command(int argc, char **argv)
     process->argc = argc;
     process->argv = argv;
     random_bytes(&process->nonce, sizeof process->nonce);
+    process->donor_admitted_ms = clock_monotonic_ms();
     log_setup(LOG_LEVEL_INFO, (enum log_format)options_find_log_format(argc, argv), "");
     http_capture_libevent_log();
     int status = options_read(&usage, &argc, argv, &process->options);

@@ -112,6 +112,9 @@ struct process {
     uint64_t loss_id;
     /* The monotonic time at which a donor has started on its copy.  Valid if `loss_id` is set. */
     uint64_t donor_started_ms;
+    /* The latest monotonic time at which a donor may have admitted a node, or 0 if it has admitted
+     * none.  After a restart, that is the start of the process. */
+    uint64_t donor_admitted_ms;
 
     /* The peer that has most recently refused this node's connection, or 0 if none has. */
     raft_id refused_by;

@@ -122,6 +122,8 @@ TEST(a_donor_gives_up_a_served_copy_that_may_be_outdated)
         { .loss_id = 7, .age_ms = DONOR_COPY_LIFETIME_MS - 1 },
         { .loss_id = 7, .joiner_loss_id = 7 },
         { .other_members = 1, .age_ms = DONOR_COPY_LIFETIME_MS },
+        { .loss_id = 7, .joiner_loss_id = 8, .has_just_admitted = true },
+        { .other_members = 1, .loss_id = 0, .joiner_loss_id = 8, .has_just_admitted = true },
         { .other_members = 1, .other_voters = 1, .loss_id = 7, .joiner_loss_id = 8 },
     };
     static const struct donor_offer outdated[] = {

@@ -2,17 +2,21 @@
 """The example for Kubernetes: its own arguments start a cluster that grows and heals, on addresses that stand for its pods.
 
 tests/kubernetes tests the chart on real pods.  This file tests the mechanisms that the chart relies on."""
+import contextlib
 import http.client
+import json
 import os
 import pathlib
 import re
 import shutil
 import subprocess
 import unittest
+import urllib.request
 
 from support import ram_disk
 from support.cluster import PROGRAM, STABLE_LEADER, TOP, Cluster, Node, ask, main, wait_for
 from support.dns import Dns
+from support.peer_protocol import FORMAT_VERSION
 
 MANIFEST = os.path.join(os.environ.get("top_srcdir", "."), "examples", "kubernetes", "holdfast.yaml")
 DOMAIN = "holdfast-peers.default.svc.cluster.local"
@@ -232,6 +236,45 @@ class Kubernetes(unittest.TestCase):
         marker.unlink()
         wait_for_voters(pods)
         self.assertEqual(ask(pods[0], "GET", "/kv/a").status, 404)
+
+    def test_a_donor_keeps_its_copy_for_a_node_that_it_has_just_admitted(self):
+        dns, cluster = self.enterContext(Dns()), self.enterContext(Cluster(1))
+        node = cluster.wait_ready()
+        backup = cluster.directory + "/backup"
+        self.assertEqual(command("backup", backup, f"--endpoints={node.url}", "--timeout=60s").returncode, 0)
+        node.kill()
+        shutil.rmtree(node.data)
+        dns.addresses[DOMAIN] = [node.host]
+        discover = [dns.flag, f"--discover=dns:{DOMAIN}:{node.raft_port}"]
+        donor = Node(cluster, "donor", cluster.ports.take(), cluster.ports.take())
+        cluster.nodes.append(donor)
+
+        def start(server, *flags):
+            server.launch([PROGRAM, "server", *(flag for flag in server.flags() if not flag.startswith("--peers")), *discover, *flags])
+
+        def post(body, content_type="application/json"):
+            with contextlib.closing(http.client.HTTPConnection(donor.raft_addr, timeout=60)) as connection:
+                connection.request("POST", "/cluster/members", json.dumps(body), {"Content-Type": content_type})
+                return connection.getresponse().status
+
+        def keeps_its_copy(*content_type):
+            status = post({"loss_id": "0000000000000001"}, *content_type)
+            with urllib.request.urlopen(f"http://{donor.raft_addr}/raft/whois", timeout=60) as whois:
+                self.assertTrue(json.load(whois)["has_leader"])
+            return status
+
+        stand_by = "--donor", "--expect=1", f"--restore-from={backup}"
+        start(node)
+        start(donor, *stand_by)
+        wait_for("the donor leads", lambda: voters(donor), 60)
+        self.assertNotEqual(keeps_its_copy("text/plain"), 503, "a web page can send this request")
+        joiner = {"id": "0000000000000007", "incarnation": "0000000000000007", "raft_addr": node.raft_addr}
+        self.assertEqual(post({**joiner, "format_version": FORMAT_VERSION}), 200)
+        self.assertEqual(keeps_its_copy(), 503)
+        donor.kill()
+        start(donor, *stand_by)
+        wait_for("the donor leads again", lambda: voters(donor), 60)
+        self.assertEqual(keeps_its_copy(), 503)
 
     @staticmethod
     def lose_volumes(pods):

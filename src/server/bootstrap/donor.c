@@ -80,13 +80,18 @@ enum donor_action donor_decide(const struct donor_facts *facts)
     return facts->may_restore && !has_just_failed ? DONOR_RESTORE : DONOR_WAIT;
 }
 
+static bool is_for_other_loss(const struct donor_offer *offer)
+{
+    return offer->joiner_loss_id != 0 && offer->joiner_loss_id != offer->loss_id;
+}
+
 const char *donor_judge_offer(const struct donor_offer *offer)
 {
     /* With another voter, the copy has become the cluster's data, and the donor can no longer admit
      * a node without that voter. */
     if (offer->other_voters > 0)
         return NULL;
-    if (offer->joiner_loss_id != 0 && offer->joiner_loss_id != offer->loss_id)
+    if (is_for_other_loss(offer) && !offer->has_just_admitted)
         return "the donor or a node has restarted since the copy was chosen";
     /* A learner may still be receiving the copy. */
     if (offer->other_members > 0)
@@ -221,6 +226,7 @@ static bool await_loss(struct process *process, struct discoverer *discoverer)
         if (action == DONOR_START) {
             process->loss_id = facts.loss_id;
             process->donor_started_ms = clock_monotonic_ms();
+            process->donor_admitted_ms = 0;
             return true;
         }
         if (action == DONOR_RESTORE) {
@@ -269,11 +275,40 @@ static void count_others(const struct process *process, struct donor_offer *out)
     }
 }
 
-/* Returns the loss that `request` names, if it is a request to join.  Otherwise returns 0. */
+/* After `holdfast recover`, the directory is no longer a copy of the backup, and may hold newer
+ * writes. */
+static bool serves_copy(const struct process *process)
+{
+    return process->options.donor && process->config.identity.recovered_at == 0;
+}
+
+static struct donor_offer read_offer(const struct process *process)
+{
+    uint64_t now_ms = clock_monotonic_ms(), admitted_ms = process->donor_admitted_ms;
+    struct donor_offer offer = {
+        .loss_id = process->loss_id,
+        .age_ms = now_ms - process->donor_started_ms,
+        .has_just_admitted = admitted_ms != 0 && now_ms - admitted_ms < DONOR_LOSS_AGE_MAX_MS,
+    };
+    count_others(process, &offer);
+    return offer;
+}
+
+const char *donor_find_outdated(const struct process *process)
+{
+    if (!serves_copy(process))
+        return NULL;
+    const struct donor_offer offer = read_offer(process);
+    return donor_judge_offer(&offer);
+}
+
+/* Returns the loss that a request to join names, or 0.  Without the JSON content type, the request
+ * may come from a web page, and the API will refuse it. */
 static uint64_t read_loss_id(struct http_request *request)
 {
     uint64_t id;
-    if (!slice_equal(http_request_path(request), slice_text("/cluster/members")))
+    const char *type = http_request_header(request, "Content-Type");
+    if (type == NULL || strcmp(type, "application/json") != 0)
         return 0;
     struct slice body = http_request_body(request);
     cJSON *json = cJSON_ParseWithLength(body.data, body.size);
@@ -282,19 +317,28 @@ static uint64_t read_loss_id(struct http_request *request)
     return has_id ? id : 0;
 }
 
-const char *donor_find_outdated(const struct process *process, struct http_request *request)
+bool donor_refuse_request(struct process *process, struct http_request *request,
+                          const char **outdated)
 {
-    /* After `holdfast recover`, the directory is no longer a copy of the backup, and may hold
-     * newer writes. */
-    if (!process->options.donor || process->config.identity.recovered_at != 0)
-        return NULL;
-    if (process->after_stop == AFTER_STOP_WITHDRAW)
-        return "the donor is giving up its copy";
-    struct donor_offer offer = { .loss_id = process->loss_id,
-                                 .age_ms = clock_monotonic_ms() - process->donor_started_ms,
-                                 .joiner_loss_id = request != NULL ? read_loss_id(request) : 0 };
-    count_others(process, &offer);
-    return donor_judge_offer(&offer);
+    static const char refusal[] =
+        "{\"error\":{\"code\":\"no_leader\",\"message\":\"the donor's copy may be outdated, "
+        "because the donor or a node has restarted\",\"outcome\":\"not_applied\"}}";
+    *outdated = NULL;
+    if (!serves_copy(process))
+        return false;
+    bool is_join = http_request_method(request) == HTTP_POST &&
+                   slice_equal(http_request_path(request), slice_text("/cluster/members"));
+    struct donor_offer offer = read_offer(process);
+    offer.joiner_loss_id = is_join ? read_loss_id(request) : 0;
+    *outdated = donor_judge_offer(&offer);
+    if (*outdated != NULL || process->after_stop == AFTER_STOP_WITHDRAW ||
+        (is_for_other_loss(&offer) && offer.other_voters == 0)) {
+        http_reply(request, 503, "application/json", NULL, 0, slice_text(refusal));
+        return true;
+    }
+    if (is_join)
+        process->donor_admitted_ms = clock_monotonic_ms();
+    return false;
 }
 
 /* The directory is kept, because the donor has been a working cluster of one, and may have

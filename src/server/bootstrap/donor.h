@@ -26,7 +26,13 @@
  * because it may be down or cut off meanwhile.  So each loss has an id (discovery_loss_id), and a
  * copy is bound to one loss: when the donor begins to restore it, or else starts on it.  An empty
  * node names the loss that it sees in its request to join.  If that is another loss, the donor
- * refuses the node, gives up the copy, and stands by again. */
+ * refuses the node, gives up the copy, and stands by again.
+ *
+ * A request describes the past, though.  A node may have restarted just before another node was
+ * admitted.  If the donor gave up then, the admitted node would keep a data directory of a cluster
+ * that no longer exists, and the cluster would never count as lost again.  So shortly after an
+ * admission, the donor only refuses the request.  The refused node asks all nodes again, finds the
+ * admitted node, and then joins without naming a loss. */
 #ifndef SERVER_BOOTSTRAP_DONOR_H
 #define SERVER_BOOTSTRAP_DONOR_H
 
@@ -37,7 +43,13 @@ struct http_request;
 struct process;
 struct round;
 
-enum { DONOR_COPY_LIFETIME_MS = 60 * 60 * 1000, DONOR_RESTORE_AGAIN_MS = 60 * 1000 };
+enum {
+    DONOR_COPY_LIFETIME_MS = 60 * 60 * 1000,
+    DONOR_RESTORE_AGAIN_MS = 60 * 1000,
+    /* The loss that a request to join names was seen at most this long ago.  The node repeats its
+     * request for DISCOVER_AGAIN_MS; the rest covers the timeouts of its round and its requests. */
+    DONOR_LOSS_AGE_MAX_MS = 60 * 1000,
+};
 
 struct donor_facts {
     bool has_member; /* True if the latest poll of the other nodes found a cluster member. */
@@ -70,6 +82,8 @@ struct donor_offer {
     uint64_t age_ms; /* For how long this process has served the copy. */
     /* The loss that a node has just named in a request to join, or 0. */
     uint64_t joiner_loss_id;
+    /* True if the donor may have admitted a node within the last DONOR_LOSS_AGE_MAX_MS. */
+    bool has_just_admitted;
 };
 
 /* Returns the reason why the donor must give up the copy that it serves, or NULL. */
@@ -92,10 +106,16 @@ bool donor_discard_unused_copy(const struct process *process, char *why);
 bool donor_stand_by(struct process *process, char *why);
 
 /* Applies donor_judge_offer to the running node, and returns NULL if the node is not a donor.  Call
- * before the node handles a `request` on its raft port, and about once a second with NULL. */
-const char *donor_find_outdated(const struct process *process, struct http_request *request);
+ * about once a second. */
+const char *donor_find_outdated(const struct process *process);
 
-/* Call after donor_find_outdated has given a reason, and the node has been closed.  Moves the data
+/* Call before the node handles a `request` on its raft port.  Returns true if the node is a donor,
+ * and has refused the request.  Sets *outdated to the reason why the donor must now give up its
+ * copy, or to NULL. */
+bool donor_refuse_request(struct process *process, struct http_request *request,
+                          const char **outdated);
+
+/* Call after the copy has been found to be outdated, and the node has been closed.  Moves the data
  * directory aside, and restarts the process.  Returns the exit status if either fails. */
 int donor_retire_and_restart(const struct process *process);
 
