@@ -28,6 +28,8 @@ struct old_members {
     const char *scheme; /* "http" or "https", as the node to be recovered has answered. */
     char own_id[20];
     struct observed_cluster cluster;
+    /* The voters that run, but do not accept this command's token or certificates. */
+    unsigned n_refusing;
 };
 
 /* ---- the decision */
@@ -40,7 +42,8 @@ static bool can_vote(const struct observed_node *node)
     return has_data && node->alarms[0] == '\0' && node->waits_for[0] == '\0' && !node->is_fenced;
 }
 
-enum old_cluster old_members_judge(const struct observed_cluster *cluster, char *names, size_t size)
+enum old_cluster old_members_judge(const struct observed_cluster *cluster, unsigned n_refusing,
+                                   char *names, size_t size)
 {
     unsigned n_voters = 0, n_able = 0;
     names[0] = '\0';
@@ -59,7 +62,9 @@ enum old_cluster old_members_judge(const struct observed_cluster *cluster, char 
             text_append(names, size, ", ", node->name);
         }
     }
-    return n_able > n_voters / 2 ? OLD_CLUSTER_HAS_MAJORITY : OLD_CLUSTER_LOST;
+    if (n_able > n_voters / 2)
+        return OLD_CLUSTER_HAS_MAJORITY;
+    return n_able + n_refusing > n_voters / 2 ? OLD_CLUSTER_UNKNOWN : OLD_CLUSTER_LOST;
 }
 
 /* ---- asking the members */
@@ -78,6 +83,10 @@ static void ask_status(struct old_members *members, const struct observed_member
         cluster->n_nodes++;
     else
         printf("%s gives no status at %s: %s\n", member->name, node->url, result->message);
+    bool is_refusal = result->error == HOLDFAST_UNAUTHENTICATED ||
+                      result->error == HOLDFAST_FORBIDDEN || result->error == HOLDFAST_UNTRUSTED;
+    if (is_refusal && doctor_is_voter(member))
+        members->n_refusing++;
     holdfast_result_free(result);
 }
 
@@ -144,9 +153,14 @@ bool old_members_are_lost(struct old_members *members)
     for (uint32_t i = 0; i < cluster->n_members; i++)
         if (strcmp(cluster->members[i].id, members->own_id) != 0)
             ask_status(members, &cluster->members[i]);
-    enum old_cluster verdict = old_members_judge(cluster, names, sizeof names);
+    enum old_cluster verdict = old_members_judge(cluster, members->n_refusing, names, sizeof names);
     if (verdict == OLD_CLUSTER_LOST)
         return true;
+    if (verdict == OLD_CLUSTER_UNKNOWN)
+        return print_failure(
+            "a majority of the voters may still be running, but a token or a certificate was "
+            "refused; nothing was changed; set HOLDFAST_TOKEN_FILE and HOLDFAST_CACERT to files "
+            "that work with all members; to give up the other members anyway, stop them first");
     return print_failure(
         "%s (%s), so a recovery would lose writes or split the cluster; nothing was changed; "
         "repair the connections between the raft ports, which holdfast doctor checks; to give up "

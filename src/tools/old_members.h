@@ -21,10 +21,16 @@ bool old_members_are_lost(struct old_members *members);
 /* `members` may be NULL. */
 void old_members_free(struct old_members *members);
 
-enum old_cluster { OLD_CLUSTER_LOST, OLD_CLUSTER_HAS_LEADER, OLD_CLUSTER_HAS_MAJORITY };
-/* Decides from the members' answers.  Writes to `names` the members whose answers show that the
- * cluster is not lost. */
-enum old_cluster old_members_judge(const struct observed_cluster *cluster, char *names,
-                                   size_t size);
+enum old_cluster {
+    OLD_CLUSTER_LOST,
+    OLD_CLUSTER_HAS_LEADER,
+    OLD_CLUSTER_HAS_MAJORITY,
+    OLD_CLUSTER_UNKNOWN, /* The voters that have refused to answer could complete a majority. */
+};
+/* Decides from the members' answers.  `n_refusing` more voters run, but have given no status
+ * because a token or a certificate was refused.  Writes to `names` the members whose answers show
+ * that the cluster is not lost. */
+enum old_cluster old_members_judge(const struct observed_cluster *cluster, unsigned n_refusing,
+                                   char *names, size_t size);
 
 #endif

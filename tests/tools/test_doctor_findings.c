@@ -623,7 +623,7 @@ LOOP_TEST(a_continuous_backup_may_lag_by_a_minute, 0, 2)
 static enum old_cluster judge_recovery(void)
 {
     char names[100];
-    return old_members_judge(&cluster, names, sizeof names);
+    return old_members_judge(&cluster, 0, names, sizeof names);
 }
 
 TEST(a_recovery_is_needed_only_without_a_leader_and_without_a_majority_that_can_vote)
@@ -643,4 +643,15 @@ TEST(a_recovery_is_needed_only_without_a_leader_and_without_a_majority_that_can_
     ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_HAS_MAJORITY);
     take_down(1);
     ck_assert_int_eq(judge_recovery(), OLD_CLUSTER_LOST);
+}
+
+TEST(a_voter_that_refuses_the_credentials_of_recover_does_not_count_as_lost)
+{
+    char names[100];
+    take_down(1);
+    take_down(2);
+    cluster.nodes[0].leader[0] = '\0';
+    cluster.nodes[0].last.term = 4;
+    ck_assert_int_eq(old_members_judge(&cluster, 0, names, sizeof names), OLD_CLUSTER_LOST);
+    ck_assert_int_eq(old_members_judge(&cluster, 1, names, sizeof names), OLD_CLUSTER_UNKNOWN);
 }
