@@ -77,7 +77,7 @@ struct range_read {
     /* range_measure may add up the size of a sorted response in several batches.  `n_measured`
      * is the number of items that it has added so far. */
     uint64_t n_measured;
-    size_t batch_at;     /* The byte offset in sorter.items of the next sorted item to return. */
+    size_t batch_at; /* The byte offset in sorter.items of the next sorted item to return. */
 };
 
 /* Lets the call read this node's local state without asking the leader.  Use it for a request that
