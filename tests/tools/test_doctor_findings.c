@@ -346,6 +346,13 @@ TEST(a_member_counts_as_down_only_if_the_same_leader_still_says_so_in_the_next_s
     }
 }
 
+TEST(a_broken_link_is_confirmed_in_further_samples)
+{
+    cluster.has_broken_link = true;
+    ck_assert(doctor_needs_another_sample(&cluster, &(struct doctor_sampling){ .n_samples = 3 }));
+    ck_assert(!doctor_needs_another_sample(&cluster, &(struct doctor_sampling){ .n_samples = 4 }));
+}
+
 TEST(a_member_restarted_with_an_empty_directory_is_reported)
 {
     strcpy(cluster.id, "c");

@@ -226,6 +226,7 @@ void doctor_read_info(struct holdfast_bytes bytes, struct observed_cluster *out)
     join_texts(tree_get(json, "must_not_fail"), " or ", out->must_not_fail,
                sizeof out->must_not_fail);
     join_texts(tree_get(json, "weaknesses"), ", ", out->weaknesses, sizeof out->weaknesses);
+    out->has_broken_link = tree_number(json, "broken_links", 0) > 0;
     out->version = number(json, "cluster_version");
     out->upgrade_to = number(json, "upgrade_to");
     join_texts(tree_get(json, "upgrade_waits_for"), ", ", out->upgrade_waits_for,
@@ -413,17 +414,16 @@ static bool any_down(const struct observed_cluster *cluster)
  *   - A link between members looks broken.  The members may have just started, and a link counts as
  *     working only after they have exchanged two status reports.
  *   - The leader reports a member as down, and may have just been elected.  A new leader counts
- *     each member as down until that member has answered it.  Doctor cannot check that verdict for
- * a member that it does not reach itself, such as a witness. */
+ *     each member as down until that member has answered it.  Doctor cannot check that verdict
+ *     for a member that it does not reach itself, such as a witness. */
 bool doctor_needs_another_sample(const struct observed_cluster *cluster,
                                  struct doctor_sampling *sampling)
 {
     uint64_t term = leader_term(cluster);
     bool may_be_new_leader = term != 0 && term != sampling->previous_term;
-    bool has_broken_link = strstr(cluster->weaknesses, "the link ") != NULL;
     sampling->previous_term = term;
     sampling->n_samples++;
-    if (has_broken_link || (may_be_new_leader && any_down(cluster)))
+    if (cluster->has_broken_link || (may_be_new_leader && any_down(cluster)))
         return sampling->n_samples < EXTENDED_SAMPLES_MAX;
     return !is_stable(cluster) && sampling->n_samples < SAMPLES_MAX;
 }

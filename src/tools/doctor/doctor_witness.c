@@ -45,7 +45,7 @@ static void check_copies(struct report *report, const struct observed_cluster *c
                          const struct observed_node *leader)
 {
     char able[sizeof leader->can_lead + 32] = "";
-    if (strstr(cluster->weaknesses, "the link ") == NULL)
+    if (!cluster->has_broken_link)
         snprintf(able, sizeof able, "; able to lead: %s", leader->can_lead);
     if (leader->fewer_copies_ms == 0 || leader->fewer_copies_ms == UINT64_MAX)
         passed(report, "copies", "writes have all their copies%s", able);

@@ -204,6 +204,7 @@ struct observed_cluster {
     /* The members whose failure alone may stop the cluster, as text such as "db1 or db2". */
     char must_not_fail[256];
     char weaknesses[512]; /* Describes each unhealthy voter and each broken link. */
+    bool has_broken_link; /* True if two healthy voters cannot reach each other. */
     uint64_t version;     /* The cluster version, or 0 if no node has listed the members. */
     /* The cluster version that a pending upgrade leads to, or UINT64_MAX if none is pending. */
     uint64_t upgrade_to;

@@ -133,6 +133,16 @@ static void write_weaknesses(struct json *out, const struct node_cluster *cluste
     }
 }
 
+static uint32_t count_broken_links(const struct leader_view *info)
+{
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < info->n; i++)
+        for (uint32_t j = i + 1; j < info->n; j++)
+            if (info->members[i].cut >> j & 1)
+                n++;
+    return n;
+}
+
 static void write_tolerance(struct json *out, const struct node_cluster *cluster,
                             const struct leader_view *info)
 {
@@ -146,6 +156,7 @@ static void write_tolerance(struct json *out, const struct node_cluster *cluster
     for (uint32_t i = 0; info != NULL && i < info->n; i++)
         write_weaknesses(out, cluster, info, i);
     json_close(out, ']');
+    json_u64(out, "broken_links", info != NULL ? count_broken_links(info) : 0);
 }
 
 /* Writes the cluster version and the state of a rolling upgrade as JSON.  An upgrade is pending as
