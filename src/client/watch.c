@@ -44,9 +44,12 @@ struct watching {
     /* True once the initial listing of the existing keys has been delivered, or if the application
      * did not ask for that listing. */
     bool synced;
-    bool received;  /* True if at least one line of the current response has arrived. */
+    bool received;  /* True if at least one line of the current response was understood. */
     bool stopped;   /* True if the application's callback has ended the watch. */
     bool malformed; /* True if a line of the current response could not be understood. */
+    /* True if the events of a revision could not be understood.  A new request would get the same
+     * events again, so the watch ends with HOLDFAST_BROKEN_ANSWER. */
+    bool has_bad_event;
     /* True if the watch must end with HOLDFAST_NO_MEMORY. */
     bool failed;
     struct buffer line;
@@ -94,12 +97,14 @@ static void deliver(struct watching *w, cJSON *json, uint64_t revision)
         text = cJSON_PrintUnformatted(json);
     }
     change.json = text != NULL ? holdfast_text(text) : holdfast_bytes(w->line.data, w->line.size);
-    w->failed = memory == NULL || !response_read_events(memory, json, &change) || memory->failed;
-    if (!w->failed)
+    w->has_bad_event = memory != NULL && !response_read_events(memory, json, &change);
+    w->failed = memory == NULL || memory->failed;
+    if (!w->failed && !w->has_bad_event) {
         w->stopped = !w->watch->changed(w->watch->arg, &change);
-    if (!change.initial)
-        w->next_revision = revision + 1;
-    w->synced = w->synced || change.synced;
+        if (!change.initial)
+            w->next_revision = revision + 1;
+        w->synced = w->synced || change.synced;
+    }
     free(text);
     if (memory != NULL)
         holdfast_result_free(&memory->public);
@@ -111,7 +116,6 @@ static bool on_line(struct watching *w)
 {
     cJSON *json = cJSON_ParseWithLength(w->line.data, w->line.size);
     const cJSON *revision = tree_get(json, "revision");
-    w->received = true;
     if (tree_get(json, "error") != NULL) {
         w->end_error = result_new();
         w->malformed =
@@ -125,7 +129,8 @@ static bool on_line(struct watching *w)
     }
     cJSON_Delete(json);
     w->line.size = 0;
-    return !w->stopped && !w->malformed && !w->failed;
+    w->received = w->received || !w->malformed;
+    return !w->stopped && !w->malformed && !w->has_bad_event && !w->failed;
 }
 
 static bool on_begin(void *arg, const struct holdfast_snapshot *unused)
@@ -232,7 +237,11 @@ static bool should_reconnect(struct watching *w, struct result **result)
         (*result)->public.code = (*result)->public.hint = "";
         (*result)->public.outcome = HOLDFAST_APPLIED;
     }
-    bool again = !w->stopped && w->received;
+    if (w->malformed || w->has_bad_event)
+        result_error(*result, HOLDFAST_BROKEN_ANSWER,
+                     "%s answered a watch with a line that is not Holdfast's",
+                     (*result)->public.node);
+    bool again = !w->stopped && !w->has_bad_event && w->received;
     if (end != NULL && !w->malformed) {
         again = again && w->is_transient;
         holdfast_result_free(&(*result)->public);
@@ -241,7 +250,7 @@ static bool should_reconnect(struct watching *w, struct result **result)
         holdfast_result_free(&end->public);
     } else {
         enum holdfast_error error = (*result)->public.error;
-        again = again && (error == HOLDFAST_OK || w->malformed || is_transient(error));
+        again = again && (error == HOLDFAST_OK || is_transient(error));
     }
     if (again) { /* Pause briefly, to avoid a busy loop if every response ends at once. */
         const struct timespec pause = { .tv_nsec = PAUSE_MS * 1000000 };

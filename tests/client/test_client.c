@@ -310,6 +310,45 @@ TEST(raw_response_bodies_are_returned_unchanged)
     holdfast_result_free(r);
 }
 
+static bool count_change(void *n_changes, const struct holdfast_change *change)
+{
+    (void)change;
+    ++*(unsigned *)n_changes;
+    return true;
+}
+
+#define CHANGE_5 "{\"revision\":5,\"events\":[{\"type\":\"put\",\"key\":\"k\"}]}\n"
+
+/* The result's revision is where the application resumes, so it must not include a lost change. */
+static void expect_broken_watch(unsigned n_requests)
+{
+    unsigned n_changes = 0;
+    struct holdfast_watch watch = HOLDFAST_WATCH_INIT;
+    watch.changed = count_change;
+    watch.arg = &n_changes;
+    open_a(PATIENT_MS);
+    struct holdfast_result *r = holdfast_watch(db, &watch, NULL);
+    expect_end(r, HOLDFAST_BROKEN_ANSWER, HOLDFAST_NOT_APPLIED);
+    ck_assert_ptr_nonnull(strstr(r->message, fake_url(a)));
+    ck_assert_uint_eq(n_changes, 1);
+    ck_assert_uint_eq(r->revision, 5);
+    ck_assert_uint_eq(fake_count(a), n_requests);
+    holdfast_result_free(r);
+}
+
+TEST(a_malformed_event_ends_a_watch)
+{
+    fake_respond(a, 200, NULL, CHANGE_5 "{\"revision\":6,\"events\":[{\"type\":\"put\"}]}\n");
+    expect_broken_watch(1);
+}
+
+TEST(a_watch_resumes_after_garbage_unless_a_response_has_nothing_else)
+{
+    fake_respond(a, 200, NULL, CHANGE_5 "<html>\n");
+    fake_add(a, (struct fake_step){ .status = 200, .body = "<html>\n", .forever = true });
+    expect_broken_watch(2);
+}
+
 /* ---- endpoints */
 
 static const struct {
