@@ -56,7 +56,7 @@ UNDERSTOOD = {"holdfast": r"0|1", "curl": r"2..|409|410|412"}
 # With another status, the output must show that only something outside the command is missing or in the way.
 CIRCUMSTANCES = re.compile("|".join([
     r'"code":"(key_not_found|no_such_\w+)"',
-    r"there is no (node in|certificate) |contains no node data|choose --first and --last",
+    r"there is no (node in|certificate) |contains no node data|--first and --last (in that range|select nothing)",
     r"already (exists|holds a node)",
     r"authentication is not enabled|does not speak TLS",
     r"skipped, because it has not joined",

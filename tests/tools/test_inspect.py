@@ -79,6 +79,18 @@ class StoppedNode(NodeWithKeys):
         self.assertIn("1 damaged", shown)
 
 
+class EmptyLog(unittest.TestCase):
+    def test_no_range_is_suggested(self):
+        cluster = Cluster(3)
+        self.addCleanup(cluster.close_and_check_logs)
+        node = cluster.nodes[0] # it stores no entry until the other founders have started
+        node.start()
+        wait_for("it answers", node.status)
+        self.assertEqual(lines("inspect", "log", f"--data-dir={node.data}"), [])
+        self.assertIn("the log is empty, so --first and --last select nothing",
+                      holdfast("inspect", "log", f"--data-dir={node.data}", "--first=1", expect=2))
+
+
 class Tables(NodeWithKeys):
     def test_keys_history_and_leases_are_read_in_pages(self):
         keys, value = [f"many/{i:04}{'k' * 400}" for i in range(3000)], "v" * 600

@@ -508,7 +508,6 @@ static bool find_range(struct inspect *inspect, struct readonly *readonly, int *
 {
     raft_index first, last;
     uint64_t base = 0;
-    char holds[80] = "is empty";
     /* If the log is damaged, its range is unknown.  Print whatever entries can still be read. */
     if (readonly_bounds(readonly, &first, &last) != OK) {
         inspect->damaged++;
@@ -524,10 +523,13 @@ static bool find_range(struct inspect *inspect, struct readonly *readonly, int *
         inspect->to = inspect->to < last ? inspect->to : last;
         return true;
     }
-    if (last > 0)
-        snprintf(holds, sizeof holds, "holds entries %" PRIu64 " to %" PRIu64, first, last);
-    *status = usage_error("the log %s; choose --first and --last in that range%s", holds,
-                          base > 0 ? " (earlier entries are in the state)" : "");
+    if (last == 0)
+        *status = usage_error("the log is empty, so --first and --last select nothing%s",
+                              base > 0 ? " (its former entries are in the state)" : "");
+    else
+        *status = usage_error("the log holds entries %" PRIu64 " to %" PRIu64
+                              "; choose --first and --last in that range%s",
+                              first, last, base > 0 ? " (earlier entries are in the state)" : "");
     return false;
 }
 
