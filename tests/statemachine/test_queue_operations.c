@@ -160,6 +160,21 @@ TEST(a_pop_costs_little_more_with_5000_claims_than_with_10)
     ck_assert_uint_le(many, 3 * few);
 }
 
+/* holdfast-api(7) gives this number. */
+TEST(the_read_limit_lets_a_pop_skip_almost_500000_claimed_jobs)
+{
+    struct machine m;
+    int64_t read_left[2];
+    start(&m);
+    set_many(&m, "q/", 2);
+    for (int n_claimed = 0; n_claimed < 2; n_claimed++) {
+        work_of(&m, op_claim("q/", "c/"), EXPENSIVE_READS);
+        read_left[n_claimed] = m.sm->run->read_left;
+    }
+    ck_assert_int_eq(PROGRAM_READ_MAX / (read_left[0] - read_left[1]), 500000);
+    machine_fini(&m);
+}
+
 TEST(a_write_that_exceeds_its_class_names_the_next_one)
 {
     static char value[PAGE_BYTES_MAX + 1];
