@@ -13,6 +13,7 @@
 
 #include "call.h"
 #include "client_budgets.h"
+#include "etcd/rpc_stream.h"
 #include "http_worker.h"
 #include "respond.h"
 
@@ -31,11 +32,10 @@ static bool can_free(const struct call *call, enum api_budget which, uint64_t cl
 {
     if (call->client_key != client || call->is_evicted)
         return false;
-    /* Test the memory even if `which` is BUDGET_WATCHES.  That finds every etcd stream that has
-     * watches, because such a stream always has memory reserved.  It may also find streams without
-     * watches. */
+    /* Each watch of an etcd stream runs in a child call, so the stream's own count for
+     * BUDGET_WATCHES does not include its watches. */
     if (is_etcd_stream(call))
-        return call->reserved[BUDGET_MEMORY] > 0;
+        return which == BUDGET_WATCHES ? stream_has_watches(call) : call->reserved[which] > 0;
     const struct op *op = &call->op;
     return call->reserved[which] > 0 &&
            (op->type == OP_WATCH || op_is_read(op) || op_waits_for_condition(op));

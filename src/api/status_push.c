@@ -22,6 +22,10 @@ static void without_clocks(const struct node_status *status, struct node_status 
 /* A difference in the structs' padding would only cause a needless wake-up. */
 static bool has_changed(const struct node_status *before, const struct node_status *now)
 {
+    /* A token's expiry is computed from the later of the copy's clock and the real one.  So after
+     * the machine's clock was set back, an old copy would make tokens last too long. */
+    if (now->wall_ms < before->wall_ms)
+        return true;
     struct node_status a, b;
     without_clocks(before, &a);
     without_clocks(now, &b);

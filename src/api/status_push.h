@@ -7,7 +7,8 @@
  * so a thread never gets an older status after a newer one.
  *
  * A change in the clocks and the latency measurements alone is not sent.  Those fields of the copy
- * can therefore be arbitrarily old (see without_clocks in status_push.c). */
+ * can therefore be arbitrarily old (see without_clocks in status_push.c).  The exception is a wall
+ * clock that was set back: the copy's clock does not stay ahead of the node's. */
 #ifndef API_STATUS_PUSH_H
 #define API_STATUS_PUSH_H
 

@@ -117,6 +117,15 @@ void stream_end_child(struct call *call, struct call *child)
     cancel(child);
 }
 
+bool stream_has_watches(const struct call *call)
+{
+    const struct call *child;
+    TAILQ_FOREACH (child, &call->rpc->stream->children, link)
+        if (child->reserved[BUDGET_WATCHES] > 0)
+            return true;
+    return false;
+}
+
 /* ---- Sending and receiving messages */
 
 bool stream_is_behind(const struct call *call)

@@ -71,5 +71,7 @@ void stream_encode_close(struct encoder *encoder);
 struct call *stream_child(struct call *call, size_t ctx_size);
 /* Cancels the child's request to the node, if one is in flight, and frees the child. */
 void stream_end_child(struct call *call, struct call *child);
+/* Returns true if a child of the stream holds a part of the budget for watches. */
+bool stream_has_watches(const struct call *call);
 
 #endif
