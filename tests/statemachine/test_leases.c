@@ -329,6 +329,28 @@ TEST(an_orphaned_lease_is_invisible_and_spares_a_new_key_of_the_same_name)
     machine_fini(&m);
 }
 
+TEST(a_placeholder_lease_keeps_its_keys_and_takes_no_others)
+{
+    struct machine m;
+    machine_init(&m);
+    grant(&m, 7);
+    attach(&m, "a", 7, 0);
+    attach(&m, "b", 7, 0);
+    struct restore_point point = { .revision = statemachine_revision(m.sm) };
+    end(&m, 7);
+    point.latest.revision = statemachine_revision(m.sm);
+    for (bool done = false; !done;)
+        ck_assert_int_eq(statemachine_restore(m.sm, &point, &(uint64_t){ 999 }, &done), OK);
+    struct kv_op keeping = op_set("a", "2");
+    keeping.keep_lease = true;
+    ck_assert_int_eq(run(&m, &keeping, 1), OK);
+    ck_assert_int_eq(attach(&m, "b", 7, 0), OK);
+    ck_assert_int_eq(attach(&m, "c", 7, 0), ERR_NO_LEASE);
+    ck_assert_uint_eq(n_keys(&m, 7), 2);
+    expect_verified(&m);
+    machine_fini(&m);
+}
+
 TEST(a_restore_brings_back_a_key_whose_lease_is_orphaned)
 {
     struct machine m;

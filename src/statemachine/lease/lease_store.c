@@ -475,12 +475,11 @@ enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_
 {
     const struct stored_lease *stored = find(sm, op->lease);
     struct own_lease own;
-    if (op->ttl_ms == 0 && stored == NULL)
+    bool is_granted = stored != NULL && !stored->lease.info.single;
+    if (op->ttl_ms == 0 && !is_granted)
         return op->lease == current ? OK : ERR_NO_LEASE;
     if (op->ttl_ms == 0)
-        return stored->lease.info.single
-                   ? ERR_NO_LEASE
-                   : leases_authorize(sm, op->lease, token, ACCESS_WRITE, work, read_left);
+        return leases_authorize(sm, op->lease, token, ACCESS_WRITE, work, read_left);
     /* A put with a time to live creates a lease for its key.  The command carries the new lease's
      * id, which is random and so should be unused.  If the id is in use, the same command must be
      * in the log twice.  Refuse the repeat. */
