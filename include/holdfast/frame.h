@@ -107,6 +107,9 @@ struct frame {
             uint32_t timeout_ms;
             raft_term term; /* The sender believes that the receiver is the leader of this term. */
             struct member_change change;
+            /* True if the sender has not checked the client's credential, because authentication
+             * is off in the state that the sender has applied. */
+            bool is_unchecked;
         } change;
         struct {
             enum err err;

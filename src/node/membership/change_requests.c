@@ -17,6 +17,7 @@
 #include "member_plan.h"
 
 #include <holdfast/arithmetic.h>
+#include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/command_result.h>
 #include <holdfast/configuration.h>
@@ -25,6 +26,7 @@
 #include <holdfast/member_report.h>
 #include <holdfast/peer.h>
 #include <holdfast/slice.h>
+#include <holdfast/statemachine.h>
 
 #include <stdio.h>
 
@@ -73,6 +75,21 @@ void change_submit(struct node *node, struct op *op)
 }
 
 /* ---- on the leader */
+
+/* Returns true if authentication was off on the node that accepted `op`.  That node may have been
+ * lagging, so the leader must refuse the request if authentication is on in the leader's state. */
+static bool is_unchecked(const struct op *op)
+{
+    return op->credential.kind == CREDENTIAL_UNCHECKED;
+}
+
+/* Returns true if this leader has not applied all entries of earlier terms yet.  One of those
+ * entries may have turned authentication on, and an earlier leader may have acknowledged it. */
+static bool has_inherited_backlog(const struct node *node)
+{
+    raft_index next = statemachine_applied(node->sm) + 1;
+    return next <= raft_last_index(node->raft) && raft_term_at(node->raft, next) < node->term;
+}
 
 /* The leader may refuse a request such as a leadership transfer if it has not heard from the
  * members that the request needs.  But such a member may only just have started, or its answer may
@@ -184,6 +201,8 @@ static void begin_change(struct node *node, struct op *op, uint64_t now_ms)
         refuse(node, op, err, plan.why);
         return;
     }
+    if (is_unchecked(op) && has_inherited_backlog(node))
+        return;
     if (plan_transfer_if_leaving(node, &plan)) {
         await_transfer(node, op, now_ms);
         return;
@@ -238,6 +257,7 @@ static void forward(struct node *node, struct op *op, uint64_t now_ms)
     frame.change.timeout_ms = op_time_left(op, now_ms);
     frame.change.term = node->term;
     frame.change.change = *op->change.request;
+    frame.change.is_unchecked = is_unchecked(op);
     op->change.stage = CHANGE_FORWARDED;
     op->change.forwarded = (struct forwarded){ node->leader, frame.request };
     peers_send(node, node->leader, LANE_BULK, false, &frame);
@@ -320,6 +340,8 @@ void change_run(struct node *node)
             forward(node, op, now_ms);
         else if (node->role != RAFT_LEADER || op->change.stage == CHANGE_FORWARDED)
             continue;
+        else if (is_unchecked(op) && node->auth_enabled)
+            refuse(node, op, ERR_UNAUTHENTICATED, "");
         else if (op->change.request->type == MEMBER_TRANSFER_LEADER)
             begin_transfer(node, op, now_ms);
         else

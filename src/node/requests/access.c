@@ -279,8 +279,9 @@ static bool is_denial_final(struct node *node, const struct op *op)
 static bool may_lose_permission(struct node *node, const struct op *op)
 {
     bool is_auth_off = op->credential.kind == CREDENTIAL_UNCHECKED;
-    /* An unapplied entry could turn authentication on.  Ignore that risk only if no role or token
-     * exists yet, because such an entry is then unlikely. */
+    /* An unapplied entry could turn authentication on.  The leader then refuses the change
+     * (change_requests.c), so catching up is not required.  If roles or tokens exist, such an entry
+     * is likely enough to catch up anyway, so that the client's retry gets its credential read. */
     if (is_auth_off)
         return statemachine_has_identities(node->sm);
     return !is_trusted(op);

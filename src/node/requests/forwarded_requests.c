@@ -17,6 +17,7 @@
 #include "waiters.h"
 #include "writes.h"
 
+#include <holdfast/auth.h>
 #include <holdfast/blob.h>
 #include <holdfast/command_program.h>
 #include <holdfast/command_result.h>
@@ -152,6 +153,8 @@ void forwarded_on_change(struct node *node, raft_id from, const struct frame *fr
     remote->op.deadline_ms = node_now(node) + frame->change.timeout_ms;
     remote->op.change.request = &remote->change;
     remote->change = frame->change.change;
+    remote->op.credential.kind =
+        frame->change.is_unchecked ? CREDENTIAL_UNCHECKED : CREDENTIAL_NODE;
     if (frame->change.term == node->term && node->role == RAFT_LEADER)
         change_submit(node, &remote->op);
     else

@@ -41,7 +41,7 @@ enum {
 
 /* ---- A membership change that is forwarded to the leader, and its reply */
 
-enum { FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1, FLAG_WITNESS = 1 << 2 };
+enum { FLAG_STAY = 1 << 0, FLAG_FORCE = 1 << 1, FLAG_WITNESS = 1 << 2, FLAG_UNCHECKED = 1 << 3 };
 
 static void write_change(struct writer *writer, const struct frame *frame)
 {
@@ -50,9 +50,10 @@ static void write_change(struct writer *writer, const struct frame *frame)
     ASSERT(change->type >= MEMBER_ADD && change->type <= MEMBER_FINALIZE);
     write_u32(writer, frame->change.timeout_ms);
     write_u8(writer, (uint8_t)change->type);
-    write_u8(writer, (uint8_t)(flag_if(change->stay_learner, FLAG_STAY) |
-                               flag_if(change->force, FLAG_FORCE) |
-                               flag_if(change->witness, FLAG_WITNESS)));
+    write_u8(writer,
+             (uint8_t)(flag_if(change->stay_learner, FLAG_STAY) |
+                       flag_if(change->force, FLAG_FORCE) | flag_if(change->witness, FLAG_WITNESS) |
+                       flag_if(frame->change.is_unchecked, FLAG_UNCHECKED)));
     write_u16(writer, (uint16_t)address.size);
     write_u64(writer, frame->change.term);
     write_u64(writer, change->id);
@@ -74,13 +75,14 @@ static bool read_change(struct reader *reader, struct frame *out)
     change->incarnation = read_u64(reader);
     struct slice address = read_slice(reader, size);
     bool type_valid = type >= MEMBER_ADD && type <= MEMBER_FINALIZE;
-    bool flags_valid = (flags & ~(FLAG_STAY | FLAG_FORCE | FLAG_WITNESS)) == 0;
+    bool flags_valid = (flags & ~(FLAG_STAY | FLAG_FORCE | FLAG_WITNESS | FLAG_UNCHECKED)) == 0;
     if (reader->bad || !type_valid || !flags_valid || size > ADDRESS_MAX)
         return false;
     change->type = (enum member_change_type)type;
     change->stay_learner = flags & FLAG_STAY;
     change->force = flags & FLAG_FORCE;
     change->witness = flags & FLAG_WITNESS;
+    out->change.is_unchecked = flags & FLAG_UNCHECKED;
     slice_copy(change->raft_addr, address);
     return size == 0 || address_valid(address);
 }

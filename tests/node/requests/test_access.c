@@ -292,6 +292,34 @@ static enum err transfer(struct cluster *cluster, struct credential credential)
     return submit(&request);
 }
 
+TEST(the_leader_refuses_a_change_from_a_node_that_missed_the_enabling_of_auth)
+{
+    struct cluster *cluster = cluster_new(&(struct cluster_options){ .n = 3, .seed = 1 });
+    uint32_t leader = (uint32_t)cluster_await_leader(cluster), lagging = (leader + 1) % 3;
+    const struct auth_token made = token_of(ADMIN, "root", "root");
+    const struct auth_edit enable = { .kind = EDIT_ENABLE };
+    const struct member_change changes[] = {
+        { .type = MEMBER_REMOVE, .id = cluster_id(cluster, (leader + 2) % 3) },
+        { .type = MEMBER_TRANSFER_LEADER },
+    };
+    static struct client_op ops[2];
+    cluster_run(cluster, 1000);
+    cluster_isolate(cluster, lagging, true);
+    ck_assert_int_eq(submit_command(cluster, leader, root, command_encode_token(&made)), OK);
+    ck_assert_int_eq(submit_command(cluster, leader, root, command_encode_edit(&enable)), OK);
+    for (int i = 0; i < 2; i++)
+        client_change(cluster, lagging, &ops[i], &changes[i], 5000);
+    cluster_isolate(cluster, lagging, false);
+    for (int i = 0; i < 2; i++) {
+        client_wait(&ops[i]);
+        ck_assert_int_eq(ops[i].err, ERR_UNAUTHENTICATED);
+    }
+    struct request as_root = new_request(cluster, lagging, root, OP_CHANGE);
+    as_root.op.change.request = &changes[1];
+    ck_assert_int_eq(submit(&as_root), OK);
+    cluster_free(cluster);
+}
+
 TEST(admin_operations_need_their_permission)
 {
     struct cluster *cluster = guarded(4);
