@@ -204,7 +204,8 @@ class InheritedState(unittest.TestCase):
         cluster.wrapper = ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh", *careless_parent]
         with cluster:
             node = cluster.wait_ready()
-            self.assertEqual([os.readlink(f"/proc/{node.process.pid}/fd/{fd}") for fd in range(3)], ["/"] * 3,
+            root = os.readlink(f"/proc/{node.process.pid}/root") # not "/" in scripts/check --static
+            self.assertEqual([os.readlink(f"/proc/{node.process.pid}/fd/{fd}") for fd in range(3)], [root] * 3,
                              "no file of the node takes the place of standard error")
             lock = [PROGRAM, "lock", "a", f"--endpoints=127.0.0.1:{node.http_port}", "--", "sh", "-c", "exit 3"]
             self.assertEqual(subprocess.run([*careless_parent, *lock], timeout=20 * PATIENCE, check=False).returncode, 3)
