@@ -90,8 +90,8 @@ enum auth_area {
 /* The access to keys that a permission grants, or that the auth_allows_* functions check for. */
 enum auth_access {
     ACCESS_READ = 1,
-    /* A permission with this value grants both writing and reading.  A check for this value asks
-     * only whether writing is allowed. */
+    /* In a permission, ACCESS_WRITE grants both reading and writing.  As an argument of the
+     * auth_allows_* functions, it asks "may the client write?". */
     ACCESS_WRITE = 2,
     /* Grants writing without reading.  For permissions only: never pass it to auth_allows_*. */
     ACCESS_WRITE_ONLY = 3
@@ -131,10 +131,12 @@ struct auth_role {
     struct auth_permission permissions[ROLE_PERMISSIONS_MAX];
 };
 
-/* The cluster's record of one client identity.  The client authenticates with a random secret, a
- * password, or a client certificate.  In all three cases, the record is called a token.  A token
- * that has a password is also called a user.  A user may authenticate with a client certificate for
- * `name` instead of the password. */
+/* The cluster's record of one client identity.  The record is called a token, whichever way the
+ * client authenticates:
+ *   - With a random secret.
+ *   - With a client certificate.
+ *   - With a password.  Such a token is also called a user.  A user may present a client
+ *     certificate for `name` in place of the password. */
 struct auth_token {
     uint64_t id;       /* The id is never 0. */
     struct slice name; /* The name of the identity.  No two tokens have the same name. */

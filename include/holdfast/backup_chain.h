@@ -7,8 +7,9 @@
  *     holdfast-20261225T093000.123Z.backup.log/000000000101-000000000250.entries
  *     holdfast-20261225T093000.123Z.backup.log/000000000251.open
  *
- * New blocks are appended to the .open file.  The writer finishes that file by renaming it after
- * the log indexes of its first and last entry.  A finished file never changes.
+ * New blocks are appended to the .open file.  The writer finishes that file by renaming it to
+ * FIRST-LAST.entries, with the log indexes of its first and last entry.  A finished file never
+ * changes.
  *
  * The first file may repeat some entries that the full backup already includes.
  * docs/reference/backup-format.md has the details. */
@@ -104,9 +105,9 @@ int chain_writer_open(struct chain_writer *writer, const char *folder, const cha
  * After a failure, the call may be repeated. */
 int chain_writer_append(struct chain_writer *writer, struct slice bytes, raft_index last,
                         uint64_t now_ms);
-/* Renames the current file after the log indexes that it covers, for example from 100.open to
- * 100-250.entries, and creates the next file, 251.open.  An empty current file stays in use
- * instead. */
+/* Finishes the current file and starts the next one.  For example, if 100.open has the log entries
+ * 100 to 250, it is renamed to 100-250.entries, and 251.open is created.  If the current file is
+ * empty, it stays in use. */
 int chain_writer_finish_file(struct chain_writer *writer);
 void chain_writer_close(struct chain_writer *writer);
 

@@ -17,8 +17,8 @@ enum { BACKUP_MESSAGE_MAX = 2 * STORAGE_MESSAGE_MAX };
 /* Says how far a backup's data has advanced.  `holdfast backup --keep` compares two positions to
  * see whether a new backup makes an old one obsolete. */
 struct backup_position {
-    /* The id of the store's history of revisions, which began when the store was empty.  A cluster
-     * that starts again without data repeats the revision numbers, but has a new id. */
+    /* An id that tells apart two stores with the same revision numbers.  A cluster that starts
+     * again without data repeats the revision numbers, but gets a new `timeline`. */
     uint64_t timeline;
     uint64_t revision;
     uint64_t time_ms; /* The wall-clock time at which `revision` was written. */

@@ -31,7 +31,11 @@
  * of an authenticated client, and clear in that of an anonymous one. */
 #define CLIENT_AUTHENTICATED_BIT (UINT64_C(1) << 63)
 /* Returns the limit to pass to budget_init so that the total use stays within `ceiling`.  A budget
- * may grant up to 3/2 of its limit (docs/internals/FAIRNESS.md). */
+ * may grant up to 3/2 of its limit (docs/internals/FAIRNESS.md).
+ *
+ * There is one exception.  Anonymous clients may have taken much of the budget before the
+ * authenticated clients arrived.  The total can then exceed `ceiling` until the caller evicts
+ * anonymous clients. */
 #define BUDGET_LIMIT_FOR(ceiling) ((ceiling) / 3 * 2)
 
 struct budget {
@@ -61,19 +65,18 @@ void budget_add(struct budget *budget, uint64_t client, int64_t amount);
 void budget_move(struct budget *budget, uint64_t from, uint64_t to, uint64_t amount);
 uint64_t budget_held(struct budget *budget, uint64_t client);
 
+/* The client to evict next.  Clients form two pools, the authenticated and the anonymous clients,
+ * and each pool has its own limit. */
 struct budget_victim {
     uint64_t client, held;
-    /* The amount by which all clients in the victim's pool together exceed the pool's limit, or
-     * 0 if no eviction is needed.  The caller must free this much now, which may take several
-     * evictions. */
+    /* How far the pool of `client` is above its limit, or 0 if no eviction is needed.  The
+     * caller must free this much now, which may take many evictions.  The excess can be large
+     * because the anonymous pool's limit drops when authenticated clients take more. */
     uint64_t excess;
 };
-/* Returns the client that the caller should evict first: either the anonymous client that holds
- * the most, or the authenticated client that holds the most.  docs/internals/FAIRNESS.md
- * explains which of the two is chosen.
- *
- * The anonymous pool's limit shrinks as authenticated clients take more.  That pool can thus be
- * far above its limit until the caller evicts. */
+/* Chooses a pool, and returns the client that holds the most in that pool.  It normally chooses
+ * the anonymous pool if that pool holds more than an eighth of the budget, and the authenticated
+ * pool otherwise.  docs/internals/FAIRNESS.md has the exact rule. */
 struct budget_victim budget_victim(struct budget *budget);
 
 #endif

@@ -299,9 +299,10 @@ struct holdfast_kv {
     /* True if `lease_ttl_ms` is only a placeholder, because the key was read at a past revision and
      * the lease that it had then has ended. */
     bool lease_ttl_unknown;
-    /* The time until the key expires, or 0 if that is not known.  holdfast_get reports it, except
-     * in a stale read.  In a batch, a set, add, touch or get reports it only for a key that has its
-     * own time to live, not for a key that is bound to a lease. */
+    /* The time until the key expires, or 0 if that is not known.  It is reported by:
+     *   - holdfast_get, except in a stale read.
+     *   - A batch's set, add, touch and get operations, except for a key that is bound to a
+     *     lease. */
     uint64_t left_ms;
     /* The full time to live of the key or of its lease, or 0 if the key does not expire.  Only
      * holdfast_get and holdfast_list report it. */
@@ -384,11 +385,11 @@ struct holdfast_op_result {
     uint64_t deleted; /* The number of keys that a delete or a delete by prefix removed. */
     bool created;     /* True if a set, an add or an append created the key. */
     bool more;        /* True if a list has further keys beyond its limit. */
-    /* The number of elements in `holdfast_result.kvs` that belong to this operation.  They follow
-     * the elements of the earlier operations.
-     *   - For a list, they are the keys that were found.
-     *   - A pop with the option `to` leaves its item in the queue, and creates a key that marks
-     *     the item as taken.  That new key is the only element. */
+    /* How many elements this operation has added to `holdfast_result.kvs`, after those of the
+     * earlier operations:
+     *   - A list adds the keys that it found.
+     *   - A pop with the option `to` adds one key: the marker that it created for the popped item.
+     *   - Other operations add none. */
     uint32_t n_kvs;
     /* For a list operation with a delimiter, the number of items in `holdfast_result.prefixes` that
      * belong to this operation.  They follow the items of the earlier operations. */
@@ -490,9 +491,9 @@ struct holdfast_result {
     const struct holdfast_bytes *prefixes;
     size_t n_prefixes;
 
-    /* If an increment has failed because the sum was out of range, the time until the counter's
-     * key expires.  A client that uses the counter as a rate limit can retry after this time.  0
-     * if the key has no time to live of its own. */
+    /* The time until a counter's key expires.  It is set only when an increment fails because
+     * the sum is out of range, and tells a client that uses the counter as a rate limit when to
+     * retry.  It is 0 if the key never expires, or is bound to a lease. */
     uint64_t left_ms;
 };
 
@@ -511,9 +512,9 @@ struct holdfast_result *holdfast_get(struct holdfast *db, struct holdfast_bytes 
 struct holdfast_result *holdfast_put(struct holdfast *db, struct holdfast_bytes key,
                                      struct holdfast_bytes value, const struct holdfast_call *call);
 
-/* Makes the key expire `ttl_ms` from now, without changing its value.  Giving a key a time to
- * live counts as a write, so the key gets a new revision.  Restarting an existing time to live
- * does not.
+/* Makes the key expire `ttl_ms` from now, without changing its value.  A key that already has a
+ * time to live keeps its revision, even if `ttl_ms` differs from that time.  A key that had no time
+ * to live gets a new revision.
  *
  * Fails with HOLDFAST_NOT_FOUND if there is no such key, and with HOLDFAST_BAD_REQUEST if the
  * key is bound to a lease. */
@@ -559,8 +560,9 @@ struct holdfast_range {
             false, false, { NULL, 0 }, { NULL, 0 }                                                 \
     }
 
-/* Returns one page of the keys in `range`, in `kvs`.  A page with fewer keys than `limit` need not
- * be the last, so always check `more`. */
+/* Lists one page of the keys in `range`.  The keys are in result->kvs, and result->more is true if
+ * another page follows.  Always check result->more, because even a page with fewer than
+ * range->limit keys may not be the last. */
 struct holdfast_result *holdfast_list(struct holdfast *db, const struct holdfast_range *range,
                                       const struct holdfast_call *call);
 
@@ -614,8 +616,8 @@ struct holdfast_result *holdfast_batch_json(struct holdfast *db, struct holdfast
 
 /* ---- reading, restoring and discarding old values */
 
-/* Selects the changes for holdfast_history.  HOLDFAST_HISTORY_INIT alone selects the changes of all
- * keys. */
+/* Selects the changes that holdfast_history returns.  Initialise it with HOLDFAST_HISTORY_INIT.  By
+ * default, the changes of all keys are selected. */
 struct holdfast_history {
     size_t size;
     /* Set either `key` for one key, or `prefix` for all keys that begin with it. */

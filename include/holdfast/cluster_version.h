@@ -30,9 +30,11 @@
  *     version_rules(statemachine_version(sm)). */
 
 /* Take care with a new format for stored rows, stored results or messages to peers.  Older members
- * cannot read it, and no automatic check keeps it from being written during an upgrade.  Write the
- * format only when applying a new type of command, or only when a new field of struct version_rules
- * allows it. */
+ * cannot read it, and no automatic check keeps it from being written during an upgrade.
+ *
+ * So write the format only when applying a new type of command, or only when a new field of struct
+ * version_rules allows it.  Both are safe, because they take effect only after all members have
+ * been upgraded and the cluster version has been raised. */
 
 /* Version 1 was used during development and never released.  No program supports it. */
 enum { CLUSTER_VERSION_FIRST = 2, CLUSTER_VERSION_NEWEST = 2 };

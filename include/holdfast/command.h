@@ -45,10 +45,11 @@ enum command_type {
      * cannot have an idempotency key. */
     COMMAND_KEEP_LEASE = 12,
     COMMAND_EDIT_AUTH = 13, /* Makes one change to users or roles (struct auth_edit). */
-    /* A keepalive that is written to the log, unlike COMMAND_KEEP_LEASE.
-     *   - For a key's time to live, every keepalive is logged, and moves the key's deadline.
-     *   - For an ordinary lease, only the first keepalive of each term is logged.  It tells the
-     *     next leader that unlogged keepalives may have followed until the term ended. */
+    /* A keepalive that is written to the log, unlike COMMAND_KEEP_LEASE.  There are two cases:
+     *   - A lease that implements a single key's time to live logs every keepalive.
+     *   - Any other lease logs only its first keepalive of each term.  The next leader then
+     *     assumes that keepalives continued until that term ended, and so does not expire the
+     *     lease too early. */
     COMMAND_RENEW_LEASE = 14,
     COMMAND_UNUSED = 15,          /* No command has this number. */
     COMMAND_BACKUP_VERIFIED = 16, /* Records the time at which a client has verified a backup. */
@@ -167,7 +168,8 @@ MUST_CHECK enum err command_decode(struct slice bytes, struct kv_op *ops, struct
 bool command_decode_entry(struct slice bytes, struct kv_op *ops, struct command *out);
 /* Returns true if the command can be served as a read, without a log entry.  That is so for a
  * transaction (COMMAND_PROGRAM) that has no write in any branch, and no idempotency data in its
- * header.  Only the first bytes are examined, so the command may still be invalid. */
+ * header.  A flag at the start of the transaction says whether it writes.  The operations are
+ * not decoded, so the command may still be invalid. */
 bool command_is_readonly(struct slice command);
 
 #endif

@@ -15,8 +15,8 @@ struct idempotency {
     /* The client's idempotency key for this write.  It may be empty if the client only wants to
      * report finished writes in `done`. */
     struct slice key;
-    /* Idempotency keys of earlier writes, separated by spaces.  The client has received their
-     * results, so the cluster may drop them. */
+    /* Idempotency keys of earlier writes, separated by spaces.  The client will not retry these
+     * writes, so the cluster may drop the results that it has stored for them. */
     struct slice done;
     /* A hash of the request.  It detects a client that uses one idempotency key for two different
      * requests. */

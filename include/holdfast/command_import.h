@@ -20,8 +20,8 @@ enum import_action {
     /* Deletes up to IMPORT_ITEMS_MAX keys.  The importer repeats this step to empty the store. */
     IMPORT_CLEAR,
     /* Stores keys, in any order, that were read from etcd as of import_step.revision.  Each key
-     * keeps its own revision from etcd, which must not be higher.  Older versions are not
-     * copied, so the store counts as compacted up to import_step.revision. */
+     * keeps its revision from etcd, which must be at most import_step.revision.  Older versions are
+     * not copied, so the store counts as compacted up to import_step.revision. */
     IMPORT_LOAD,
     /* Replays the changes that etcd made after import_step.revision, in order.  Each change keeps
      * its revision from etcd.  By sending this step, the importer confirms that the keys imported
@@ -32,8 +32,10 @@ enum import_action {
     IMPORT_RESET_LEASES,
     IMPORT_SET_LEASES,
     /* Ends the import, and lets clients access keys again.  import_step.revision must be the
-     * store's current revision.  Unless the store is empty, an IMPORT_APPEND must have confirmed
-     * that the copy is exact. */
+     * store's current revision.
+     *
+     * Unless the store is empty, the importer must first send an IMPORT_APPEND.  Sending that step
+     * is how the importer declares that the imported keys equal etcd's. */
     IMPORT_FINISH,
 };
 

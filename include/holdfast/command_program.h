@@ -175,8 +175,8 @@ struct kv_op {
 
     /* The id of the lease to attach the written key to, or 0 for none.
      *
-     * A KV_ADD normally leaves an existing key's lease as it is.  The exception is an add with
-     * `ttl_ms` on a key that has no lease yet. */
+     * A KV_ADD uses this field only if it creates the key, or if `ttl_ms` is set and the key has no
+     * lease yet.  Otherwise the key's lease stays as it is. */
     uint64_t lease;
     /* If `ttl_ms` is not 0, the operation creates a lease for this key alone, with the id `lease`
      * and this time to live.  If `ttl_ms` is 0, `lease` must be 0 or the id of an existing lease.
@@ -194,14 +194,14 @@ struct kv_op {
     bool has_min, has_max;
     int64_t min, max;
 
-    /* If true, a KV_GET may leave out its data, so that a large read does not delay applying the
-     * log.  The result then says at which point in the history the get ran, and the caller reads
-     * the data as of that point.  The data is left out if the get reads:
-     *   - a prefix or a range,
+    /* If true, a KV_GET that could delay applying the log returns no data.  Its result only says
+     * at which point in the history the caller must read the data itself.  That applies to a get
+     * of:
+     *   - any prefix or range,
      *   - a past revision (`as_of`), or
      *   - a single value that does not fit into the result.
      *
-     * A deferrable get cannot have a condition or a page size (`number`). */
+     * A deferrable get cannot have a condition, or a limit on the number of keys. */
     bool deferrable;
     /* For a KV_REVERT, the revision to restore, which must not be 0.  For a `deferrable` KV_GET,
      * the past revision to read at, or 0 to read the current state. */
@@ -209,8 +209,8 @@ struct kv_op {
 
     /* If set, the operation changes nothing.
      *   - A KV_REVERT only reports what it would change.
-     *   - A KV_POP only counts the available items in its queue.  If they are fewer than the
-     *     pop's `number`, a transaction that waits for the queue fails with ERR_NOT_READY. */
+     *   - A KV_POP only checks whether its queue has at least `number` available items.  If not, a
+     *     transaction with the flag `must_be_ready` fails with ERR_NOT_READY. */
     bool dry_run;
 
     /* A KV_GUARD compares one property of a key (`aspect`) with an operand, as in "version < 3".

@@ -27,9 +27,9 @@ struct kv_result {
      * this field too, to say that the object is new. */
     bool created;
     bool more; /* True if a KV_GET reached its limit, and the range has further keys. */
-    /* True if a KV_GET left out its data, because a large read would delay applying the next log
-     * entries.  The node that serves the client must read the data itself, at the position
-     * `view`. */
+    /* True if this result of a KV_GET has no data, because a large read would delay applying the
+     * next log entries.  The node that serves the client must then read the data itself, as of
+     * the point in the key history at which the get ran (the field `view` below). */
     bool deferred;
     /* Set by a step of an import from etcd.  True if this store's keys are now an exact copy of
      * etcd's keys. */
@@ -57,7 +57,8 @@ struct kv_result {
     /* The number of bytes that the operation has copied from stored data.  They count against
      * the client's rate limit, although they were not in the request.
      *   - KV_REVERT: the size of the restored keys and values, plus KEY_OVERHEAD for each key.
-     *   - KV_SET or KV_TOUCH: the size of the key's old value, if that value was written again. */
+     *   - KV_TOUCH, or KV_SET with `keep_value`: the size of the key's value, if the operation
+     *     had to copy it to a new revision. */
     uint64_t copied_bytes;
 
     /* After a COMMAND_IMPORT, a checksum of all imported keys, with their values and metadata
@@ -107,9 +108,9 @@ struct command_result {
      * minimum number of bytes that the write needs.  The leader can then ask for more space and
      * retry.  This field is not part of the encoded result. */
     uint64_t needed_bytes;
-    /* With ERR_OVERLOADED, the cost class with which the leader must propose the write again.
-     * The write has tried to read or return more data than its present class allows.  This field
-     * is not part of the encoded result. */
+    /* With ERR_OVERLOADED, the higher cost class in which the leader must propose the write
+     * again.  The write has tried to read or return more data than its current class allows.
+     * This field is not part of the encoded result. */
     enum write_cost cost;
     uint64_t revision; /* The revision of the store after the command. */
     raft_index index;  /* The index and the term of the command's log entry. */
@@ -119,10 +120,11 @@ struct command_result {
     /* True if the write was a retry: this whole result was stored by an earlier log entry with the
      * same idempotency key. */
     bool replayed;
-    /* After an error, the index of the operation that failed.
+    /* After an error, the index of the operation that failed, counted from 0.
      *
-     * With ERR_NOT_READY, the index counts only operations of the same type as the failed one.  For
-     * example, if the last operation of "pop, set, pop" is not ready, the index is 1, not 2. */
+     * ERR_NOT_READY means that the transaction must wait for a condition or a queue item.  For
+     * that error, only operations of the failed one's type are counted (see wait_condition.h).
+     * So if the second pop of "pop, set, pop" finds its queue empty, the index is 1. */
     uint32_t failed_op;
     /* With ERR_CONDITION_FAILED, the current revision of the key whose condition failed, or 0 if
      * the key is absent. */
@@ -131,8 +133,9 @@ struct command_result {
      * its key expires.  0 if the key has no time to live of its own.  A client that uses the key
      * as a rate-limit counter learns from this when to try again. */
     uint64_t failed_left_ms;
-    /* True if ERR_NOT_READY was caused by a condition on the number of keys in a range.  This
-     * field and `failed_count` are not part of the encoded result. */
+    /* True if the transaction must wait (ERR_NOT_READY) because a range does not yet have the
+     * number of keys that a condition asks for.  result_encode omits this field and
+     * `failed_count`. */
     bool has_failed_count;
     /* The number of keys that the failed condition counted in its range.  Counting stops at N + 1,
      * where N is the number that the condition compares with. */

@@ -1,8 +1,8 @@
 /* configuration.h - a cluster's configuration: its members, their roles and their addresses.  An
  * encoded configuration is the payload of a RAFT_MEMBERS log entry.
  *
- * Decoders accept hostile bytes and never read past the end.  The slices that they return point
- * into their input. */
+ * The decoders are safe to call on untrusted bytes: they never read past the end of their input.
+ * The slices that they return point into that input. */
 #ifndef HOLDFAST_CONFIGURATION_H
 #define HOLDFAST_CONFIGURATION_H
 

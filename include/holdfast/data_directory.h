@@ -120,17 +120,19 @@ data_directory_announce_restore(const char *path, struct restore_announcement *o
  * removed. */
 void data_directory_withdraw_restore(const char *path, const struct restore_announcement *made);
 
-/* Atomically creates the data directory `path` from the backup `file`.  The new log is empty, and
- * begins after the backup's index and term.  If the callback `adopt->replay` applies later log
- * entries to the backup, the new log begins after the last of those entries instead.
+/* Creates the data directory `path` from the backup `file`, for the new node `identity`.  Sets
+ * identity->incarnation to a new random id.
  *
- * `identity` describes the new node.  The function sets identity->incarnation to a new random id.
+ * The new directory contains:
+ *   - The backup's state, without its list of members, and with the cluster id identity->cluster.
+ *   - An empty log, which begins after the last entry that was applied to that state.
  *
- * The restored state loses the backup's list of members, and gets the cluster id identity->cluster.
- * `adopt->replay` may still set identity->cluster, in order to derive it from the restored data.
+ * The callback `adopt->replay` may apply further log entries to the state.  It may also change
+ * identity->cluster.
  *
- * Returns ERR_FOREIGN if `path` already holds a node.  After any other failure, and after a crash,
- * the marker file RESTORING_FILE remains in the directory. */
+ * Returns ERR_FOREIGN if `path` already holds a node.  Any other failure, or a crash, leaves the
+ * file RESTORING_FILE in the directory, so a partial restore is never mistaken for a complete
+ * one. */
 MUST_CHECK enum err data_directory_restore(const char *path, struct identity *identity,
                                            const struct snapshot_file *file,
                                            const struct adoption *adopt, char *message);

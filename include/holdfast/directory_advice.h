@@ -29,9 +29,8 @@ enum { PEER_LIST_MAX = MEMBERS_MAX * (ADDRESS_MAX + 1) };
  * "" if the node has no other members, and the placeholder "ADDRESS" if the files are
  * unreadable. */
 void server_stored_peers(const char *path, char out[PEER_LIST_MAX]);
-/* Like server_stored_peers, but also lists witnesses (members without data), which that function
- * may omit.  Only the state records witnesses, so this function reads the state as well as the
- * log. */
+/* Like server_stored_peers, but includes the witnesses (members without data), which that
+ * function may omit.  To find the witnesses, reads the state's file as well as the log's file. */
 void server_stored_members(const char *path, char out[PEER_LIST_MAX]);
 /* Returns a shell command that moves the data in `path` to an unused name such as PATH.old, so that
  * a new node can start in `path`.  The caller frees the command. */

@@ -1,9 +1,10 @@
 /* directory_release.h - lets `holdfast recover --running` borrow the data directory of a running
  * node.
  *
- * Recovery needs the directory for itself.  But if the node is a container's main process, stopping
- * the node also kills the recovery tool.  So the tool asks the node to release the directory.  A
- * node without a leader then closes its files, waits until the tool exits, and starts again
+ * Recovery needs the directory for itself.  But if the node is a container's main process,
+ * stopping the node also kills the recovery tool.  So the tool asks the node to release the
+ * directory.  The node agrees only if it has no leader, so that a working cluster is not
+ * recovered by mistake.  It then closes its files, waits until the tool exits, and starts again
  * (src/server/release.h).
  *
  * The tool asks by locking one byte of the file LOCK.  The kernel drops that lock when the tool
@@ -19,8 +20,9 @@ struct data_directory;
 
 /* Asks the node that runs in the data directory `path` to close its files, and waits up to
  * `wait_ms` for that.  The request is a file lock, which this process holds until it exits.
- * Returns ERR_TIMEOUT if the node keeps the directory open.  Only the other errors set
- * `message`. */
+ *
+ * Returns ERR_TIMEOUT, without setting `message`, if the node keeps the directory open.  Any other
+ * error is described in `message`. */
 MUST_CHECK enum err directory_request_release(const char *path, unsigned wait_ms, char *message);
 
 /* Returns true if another process, such as `holdfast recover --running`, is asking this node to

@@ -67,10 +67,10 @@ struct frame {
     union {
         /* A number that the sender chooses and the reply repeats.  FRAME_RAFT does not use it. */
         uint64_t request;
-        /* In a FRAME_ACKNOWLEDGED, the follower's signature: hash(secret key, term, index).  The
-         * leader returns the frame to the follower, for example after a restart, so that the
-         * follower can check its log for lost writes.  The signature proves to the follower that
-         * it really acknowledged this index (lost_writes.c). */
+        /* A follower's signature on a FRAME_ACKNOWLEDGED: a hash of the acknowledged log index,
+         * the term, and a secret that only the follower knows.  The leader keeps the signed
+         * frame, and sends it back after the follower restarts.  The follower can then detect
+         * that it has lost entries that it had acknowledged (lost_writes.c). */
         uint64_t proof;
     };
     union {

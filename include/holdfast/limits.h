@@ -41,8 +41,8 @@ enum {
     /* The most operations in a batch of the next higher cost class, MODERATELY_EXPENSIVE. */
     BATCH_OPS_MODERATE = 4 * 1024,
     /* The most writes of the cost class MODERATELY_EXPENSIVE that the leader proposes together.
-     * This number also divides PROGRAM_READ_MAX (below) among those writes: each gets one share,
-     * in addition to an ordinary write's limit on reading. */
+     * Each such write may read PROGRAM_READ_MAX / MODERATE_GROUP_MAX more than a NOT_EXPENSIVE
+     * write may. */
     MODERATE_GROUP_MAX = 32,
     /* The maximum total size of the data that the gets and lists of one batch may return. */
     BATCH_RESULT_MAX = VALUE_SIZE_MAX + 1024 * 1024,

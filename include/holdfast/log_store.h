@@ -82,8 +82,8 @@ struct log_stats {
     /* `map_bytes` is the size of LMDB's map.  `used_bytes` counts only the pages in use, so the
      * file may be larger. */
     uint64_t map_bytes, used_bytes;
-    /* The disk space of the log's file.  `space.allocated_bytes` excludes a small reserve for
-     * LMDB's free list, so in a new, tiny file it can be less than `used_bytes`. */
+    /* The disk space of the log's file.  `space.allocated_bytes` excludes a reserve for LMDB's
+     * free list, so in a tiny file it can be less than `used_bytes`. */
     struct store_space space;
 };
 
@@ -125,10 +125,9 @@ struct log_store_ops {
      *
      * This function pointer is NULL in the in-memory store, which has no file. */
     void (*rewrite)(struct log_store *, log_rewritten_fn *done, void *arg);
-    /* Allocates disk blocks in the background until `space.allocated_bytes` in the store's
-     * statistics reaches `bytes`, and then wakes the event loop.  If the file system refuses,
-     * `space.was_refused` is true for a second.  The call is ignored while the data file is being
-     * replaced. */
+    /* Allocates disk blocks in the background until the store has `bytes` in total, and then wakes
+     * the event loop.  `stats` reports the outcome, in `space.allocated_bytes` and
+     * `space.was_refused`.  The call is ignored while the data file is being replaced. */
     void (*allocate)(struct log_store *, uint64_t bytes);
     void (*stats)(struct log_store *, struct log_stats *out);
     /* Writes the queued jobs, and frees the store.  Jobs that do not fit on the disk are dropped.

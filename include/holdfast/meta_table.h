@@ -20,9 +20,9 @@ struct meta_put {
  * checksum of the replicated settings, such as the quota (meta_digest_of).  This row of the state's
  * `meta` table holds the checksum of the settings.  A missing row counts as 0. */
 #define META_DIGEST "meta_digest"
-/* The state may be flushed to disk in the middle of applying a large log entry.  These two rows of
- * `meta` then hold the key count and the digest of the tables as flushed, including the changes
- * that the entry has made so far.  At all other times the rows do not exist. */
+/* These two rows of `meta` exist only if the state was flushed to disk in the middle of applying
+ * a large log entry.  They hold the key count and the checksum (digest) of that intermediate
+ * state, which includes the changes that the entry has made so far. */
 #define META_UNFINISHED_KEYS "unfinished_keys"
 #define META_UNFINISHED_DIGEST "unfinished_digest"
 

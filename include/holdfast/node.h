@@ -182,12 +182,11 @@ bool node_stopped(const struct node *node);
 
 /* ---- client requests, each of which is a `struct op` (op.h) */
 
-/* Returns true if the applied state requires clients to authenticate.  May be called from any
- * thread.
+/* Returns true if authentication has been enabled in the cluster's replicated state.  May be
+ * called from any thread.
  *
- * A node that runs without --auth normally gives every request full access
- * (CREDENTIAL_UNCHECKED).  While this function returns true, the node treats such a request as
- * anonymous instead. */
+ * That setting also binds a node that was started without --auth.  The node then treats requests
+ * as anonymous, instead of giving them full access (CREDENTIAL_UNCHECKED). */
 bool node_auth_enabled(const struct node *node);
 /* Returns true if the node's data comes from `holdfast restore` or `recover`, and the new cluster
  * has not begun to serve yet. */
@@ -262,11 +261,14 @@ struct node_status {
      * normal. */
     uint64_t election_due_ms;
     uint64_t log_write_us; /* The average duration of a log write, or 0 if none was recent. */
-    /* A bit mask of this node's problems, such as 1 << DEGRADED_DISK.  Compared with a majority of
-     * the voters, its disk or its network may be much slower, or its clock may be far off. */
+    /* A bit mask of the ways in which this node is worse than a majority of the voters:
+     *   - 1 << DEGRADED_DISK: a much slower disk
+     *   - 1 << DEGRADED_NETWORK: a much slower network
+     *   - 1 << DEGRADED_CLOCK: a clock that is far off */
     uint8_t degraded;
-    /* How long this node needs to get answers from a majority of the voters: the round-trip time to
-     * the slowest voter of the nearest majority.  0 if unknown. */
+    /* How long this node needs to get answers from a majority of the voters, or 0 if unknown.
+     * With five voters, for example, a voter needs answers from two others, so this is its
+     * second-shortest round-trip time. */
     uint64_t majority_round_trip_us;
     int64_t clock_ahead_ms; /* How far this node's wall clock is ahead of a majority's clocks. */
     bool disk_stalled, stopping, no_space;
@@ -303,16 +305,20 @@ struct node_status {
     /* True if this node is a witness, which votes but stores no data.  A witness has no log, so the
      * field `last` is the newest entry that a leader has reported to it. */
     bool witness;
-    /* For how long the witness has been standing in for a missing voter, or 0 if it is not standing
-     * in.  The witness stores no data, so new entries have fewer copies than usual. */
+    /* For how long the cluster has been storing new entries on fewer nodes than usual, or 0 if
+     * it is not doing so.  That happens while a witness, which stores no data, stands in for a
+     * missing voter.  The field is set on the leader and on followers. */
     uint64_t fewer_copies_ms;
     /* True if the leader no longer waits for this node's acknowledgements, and commits entries with
      * those of the witness (a voter without data) instead.  This node then reports itself as not
      * ready. */
     bool bypassed;
-    /* The witness remembers one log position, its "mark", and refuses to vote for a node whose log
-     * is behind the mark.  If that keeps this node from being elected while the cluster has no
-     * leader, this field is the mark's index.  Otherwise it is 0. */
+    /* The index of a log entry that this node needs before the witness will vote for it.  The
+     * witness remembers that log position as its "mark".  The field is 0 unless all of these
+     * hold:
+     *   - This node has no leader.
+     *   - This node's log is behind the mark.
+     *   - Another voter, which may have the missing entry, is unavailable. */
     raft_index refused_by_mark;
     /* If this node cannot be elected because it lacks the log entry `refused_by_mark`, these are
      * the names of the unavailable voters that may have that entry, separated by commas. */
@@ -402,9 +408,8 @@ struct node_member {
     uint32_t round_trip_us; /* The round-trip time between this node and the member. */
     int64_t clock_ahead_ms; /* How far the member's wall clock is ahead of this node's. */
     struct measurements measured;
-    /* How often this node has probed the member for its round-trip time while the previous probe
-     * was still unanswered and the last measurement had expired.  A later reply does not reset
-     * the count. */
+    /* The total number of round-trip probes that the member has not answered.  Probes that are
+     * missed within a few seconds of the member's last answer are normally not counted. */
     uint64_t probes_unanswered;
     bool receiving;           /* True while a large message from the member is arriving. */
     bool blocked;             /* True if small messages reach the member, but large ones do not. */
@@ -449,10 +454,11 @@ struct survivor {
     struct raft_position last; /* The last entry in the survivor's log. */
     bool witness, has_leader;
     /* The raft address at which the survivor expected a voter of its own cluster, but found a
-     * node of the new cluster. */
+     * member of the new cluster (the rival). */
     char rival_addr[ADDRESS_MAX + 1];
-    /* True if the new cluster has a leader.  It can lack one only if it was restored or
-     * recovered, and is still waiting for its members to join. */
+    /* True if the new cluster at `rival_addr` has a leader.  A cluster without a leader counts
+     * as a rival only if it was restored or recovered, and is still waiting for its members to
+     * join. */
     bool rival_has_leader;
 };
 
@@ -467,17 +473,17 @@ struct occupant {
      * `holdfast restore`. */
     bool has_lineage;
 };
-/* Returns true if `node` is displaced: a node of another cluster, `occupant`, runs at the
- * address of one of the voters that `node` knows.  That happens when the peers of `node` lose
- * their disks and form a new, empty cluster.
+/* Returns true if `node` has been left behind by a new cluster: `occupant`, the process that now
+ * answers at the address of one of `node`'s voters, belongs to that new cluster.  This happens
+ * when the peers of `node` lose their disks and form a new, empty cluster.
  *
- * `node` is then a survivor of the old cluster, and is described in *out.  out->data_dir stays
- * empty. */
+ * `node` is then a survivor of the old cluster, and the function describes it in *out, except
+ * for out->data_dir. */
 bool node_is_displaced(const struct node *node, const struct occupant *occupant,
                        struct survivor *out);
-/* Makes this node's status warn that the node `survivor` still has the data of an earlier cluster.
- * `survivor` may describe this node itself.  The warning expires within ten seconds, unless the
- * call is repeated. */
+/* Adds a warning to the status of `node`: a new, empty cluster has replaced an old one, whose
+ * data still exists on the node that `survivor` describes.  `survivor` may describe `node`
+ * itself.  The warning expires within ten seconds, unless the call is repeated. */
 void node_note_survivor(struct node *node, const struct survivor *survivor);
 
 /* What this node knows about the cluster.  To get it, point op->cluster of any request at this

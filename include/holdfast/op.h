@@ -115,12 +115,13 @@ struct write_op {
     /* True if the write releases something, such as a lock, that a failed request had acquired.  A
      * node accepts cleanup writes even while it is shutting down. */
     bool is_cleanup;
-    /* If not 0, the write waits for a condition, such as a non-empty queue, at most until this time
-     * on the monotonic clock.  `deadline_ms` does not apply while the write is waiting.
+    /* If not 0, the write waits for a condition, such as a non-empty queue, at most until this
+     * time on the monotonic clock.  At that time the write runs even if the condition is still
+     * false, so a pop may find no item.  The op's `deadline_ms` does not apply during the wait.
      *
-     * The command may have at most WAITING_OPS_MAX operations, and must have the flag
-     * `must_be_ready` (command_program.h).  When the time is up, the node clears that flag and runs
-     * the command without waiting. */
+     * The caller must mark the command as one that waits, with command_encode_must_be_ready.
+     * The command may have at most WAITING_OPS_MAX operations, not counting the KV_SKIP that
+     * jumps over an "else" branch. */
     uint64_t wait_until_ms;
     uint32_t attempt_ms; /* For a write that waits, the timeout of each attempt to apply it. */
 
@@ -163,9 +164,9 @@ struct write_op {
      * must be stored under its idempotency key would not. */
     enum err space_err;
     bool is_revert;
-    /* A write can be a transaction that also reads keys and returns them.  Its cost class limits
-     * how much.  Every write starts as NOT_EXPENSIVE.  If it exceeds the limits of its class, it
-     * changes nothing, and is proposed again in a higher class. */
+    /* The cost class, which limits how much data a transaction may read and how much it may return.
+     * A write starts as NOT_EXPENSIVE, unless it is a revert or has very many operations.  A write
+     * that exceeds a limit changes nothing, and is proposed again in a higher class. */
     enum write_cost cost;
     /* The budget that limits how many bytes of writes each client may queue in this cost class.
      * NULL unless the write's size is currently counted in that budget. */
@@ -225,12 +226,12 @@ enum read_stage {
     /* The request comes from a follower, which has asked this node, the leader, for a read index.
      * It reads no data, and completes as soon as the index is confirmed. */
     READ_INDEX_ONLY,
-    /* After the wait, the node checks the request's permissions, and so sees the latest roles
-     * and tokens.  Writes can have this stage too.
-     *
-     * The wait is that of a linearizable read, so it also proves that the leader still leads.  A
-     * lease keepalive uses the stage for that proof. */
-    READ_ADMISSION,
+    /* The request, which may be a write, passes a read barrier: it waits like a linearizable
+     * read until this node has applied all committed entries.  reads.c then hands the request to
+     * node->on_barrier_passed.  There are two uses:
+     *   - To check the request's permissions against the latest roles and tokens.
+     *   - To confirm that the leader still leads, before it answers a lease keepalive. */
+    READ_BARRIER,
     /* The permission check has failed against this node's state, which may be out of date.  The
      * request waits until this node has caught up, and is then checked again. */
     READ_AUTH_RECHECK,
@@ -403,12 +404,12 @@ struct watch_cursor {
     struct slice lower, upper;
     /* If not empty, only keys that match this pattern (pattern.h) are reported. */
     struct slice match;
-    /* The position in the history at which the next request starts reading.  Between two
-     * requests, the caller may rewind `next` in order to receive changes again.
+    /* The position in the history at which the next request starts reading.  Between two requests,
+     * the caller may rewind `next` in order to receive changes again.
      *
-     * A new watch fails with ERR_COMPACTED if `next` is below the oldest readable revision.  A
-     * watch that is already running fails only once the compacted changes are really deleted
-     * from disk. */
+     * The first request with this cursor fails with ERR_COMPACTED if `next` has been compacted.
+     * Later requests can still read compacted changes, until the node's background cleanup deletes
+     * those changes from disk. */
     struct kv_position next;
     bool previous;  /* If true, each change includes the key's previous value and metadata. */
     bool keys_only; /* If true, the changes come without values. */

@@ -82,8 +82,8 @@ static inline bool raft_is_before(struct raft_position a, struct raft_position b
     return a.term < b.term || (a.term == b.term && a.index < b.index);
 }
 
-/* The result of raft_step.  With any result other than RAFT_OK the server's state is unchanged, and
- * the update asks for no action. */
+/* The result of raft_step.  With any result other than RAFT_OK, the server's state is unchanged,
+ * and raft_step's output (struct raft_update) gives the caller nothing to do. */
 enum raft_status {
     RAFT_OK,
     /* The event needs a leader, and this server is not the leader.  Proposals and configuration
@@ -104,8 +104,8 @@ enum raft_role { RAFT_FOLLOWER, RAFT_PRECANDIDATE, RAFT_CANDIDATE, RAFT_LEADER }
 struct raft_members {
     uint32_t n;
     bool joint;
-    /* True if these are the initial members of a new cluster, whose log is still empty.  A
-     * candidate then needs the votes of all members, not just of a majority.
+    /* True if these are the initial members of a new cluster.  While the log is still empty, a
+     * candidate needs the votes of all members, not just of a majority.
      *
      * The reason is that no log entry records the members' data directories yet, so a member that
      * has lost its disk cannot be recognized.  It could vote twice in one term, and give two
@@ -224,8 +224,9 @@ struct raft_msg {
              * is the one that the candidate asked for.  If it is refused, the term is the voter's
              * own. */
             bool pre, granted;
-            /* The id of the candidate's data directory, copied from the request.  A candidate that
-             * has lost its disk since the request sees another id here, and ignores the vote. */
+            /* The id of the candidate's data directory, copied from the request.  The candidate
+             * ignores the vote if this is not its current id, which happens if it lost its disk
+             * after it had sent the request. */
             raft_incarnation candidate;
             /* True if the voter is a witness, which stores no log.  This is how the first leader of
              * a new cluster learns which member to record as the witness in the first
@@ -259,23 +260,23 @@ struct raft_msg {
         struct {
             raft_index commit;
             raft_term commit_term;
-            /* The number of this round of heartbeats, which the reply echoes.  The leader's process
-             * never reuses a number. */
+            /* The number of this round of heartbeats, which the reply echoes.  The number grows
+             * with each round, and starts over only when the server restarts. */
             uint64_t round;
             /* A follower puts a number, `ping`, into each heartbeat reply.  `pong` is the newest
              * `ping` that the leader has received from this follower, or 0.  The follower uses it
              * to measure how stale its own data is. */
             uint64_t pong;
-            /* The age of `commit`, from which the follower bounds its own staleness.  The leader
-             * knows that `commit` was up to date when a majority last confirmed its leadership.
-             * `behind_ms` is the time from that confirmation until the leader received the
-             * number that `pong` echoes, or 0 if the confirmation came later. */
+            /* Tells the follower how fresh `commit` is.  If the follower sent the ping numbered
+             * `pong` at time T on its own clock, then `commit` covers every entry that was
+             * committed before T - `behind_ms`. */
             uint32_t behind_ms;
             /* True while a witness (a voter without a log) stands in for a missing voter.  New
              * entries are then stored on fewer servers than usual. */
             bool fewer_copies;
-            /* True if the leader commits entries without waiting for this follower, because the
-             * witness completes the majority.  The follower may then lack committed entries. */
+            /* True if the leader commits entries by counting the witness's acknowledgements in
+             * place of this follower's.  The commit index can then run ahead of this follower's
+             * log. */
             bool bypassed;
         } heartbeat;
         struct {
@@ -325,9 +326,9 @@ enum raft_event_type {
     RAFT_DISK,
     /* Changes the configuration (paper §6, thesis 4.3).
      *
-     * A configuration records each member's incarnation, the id of its data directory.  The core
-     * takes the incarnations from the current configuration, or else from the members' replies.
-     * Only for a learner does it fall back to the incarnation that the caller has supplied.
+     * The core fills in each member's incarnation (the id of its data directory), which it knows
+     * from the current configuration or from the member's replies.  A learner whose incarnation is
+     * unknown keeps the value that the caller has supplied.
      *
      * The result is RAFT_BUSY if:
      *   - another change is under way,
@@ -529,14 +530,14 @@ struct raft_boot {
      * (RAFT_INSTALLED). */
     bool stateless;
     /* Used only by a witness, a voter that stores a single log position instead of a log.  `mark`
-     * is that position: the index and term of the newest entry that the witness knows of. */
+     * is that position, as the caller last saved it to disk for the action RAFT_SAVE_MARK. */
     struct raft_position mark;
     /* Before the restart, the server may have promised a leader not to vote for others for up to
      * this long.  It waits that long before it votes again. */
     raft_msec promised_ms;
-    /* The cluster configuration from which the server starts.  The caller may pass the one in
-     * effect at `commit` or the one in effect at `base_index`.  Both work, as long as `configs`
-     * has all later ones.  This server need not be one of the members. */
+    /* The cluster configuration from which the server starts.  Pass the configuration that was
+     * in force at the log index `base_index`, or the one at the log index `commit`: either will
+     * do.  Pass all later configurations in `configs`.  This server need not be a member. */
     struct raft_members members;
     /* The configuration entries in the log that are newer than `members`, oldest first. */
     const struct raft_config_at {
@@ -560,8 +561,8 @@ struct raft_config {
     /* The random id of this server's data directory.  It may be 0 only in tests that assume, like
      * the Raft paper, that no server loses its disk. */
     raft_incarnation incarnation;
-    /* Each election timeout is drawn at random from this range, bounds included.  High latencies
-     * (RAFT_LATENCY) can lengthen it. */
+    /* Each election timeout is drawn at random from this range, bounds included.  The core uses
+     * longer timeouts if the caller reports high latencies with the event RAFT_LATENCY. */
     raft_msec election_min_ms, election_max_ms;
     raft_msec heartbeat_ms;
     uint32_t batch_entries; /* The most entries in one append, up to RAFT_BATCH_MAX. */

@@ -86,8 +86,8 @@ struct state_store *readonly_store(struct readonly *readonly, uint64_t *transact
 /* Checks the structure of every page of the log.  The function uses its own read transaction, so do
  * not call it between readonly_begin and readonly_end. */
 MUST_CHECK enum err readonly_check_pages(struct readonly *readonly);
-/* Runs `verifier` on the whole state.  It opens its own read transaction, so do not call it between
- * readonly_begin and readonly_end. */
+/* Runs `verifier` on the whole state.  This function opens its own read transaction, so do not
+ * call it between readonly_begin and readonly_end. */
 MUST_CHECK enum err readonly_verify(struct readonly *readonly, struct verifier *verifier);
 
 struct readonly_stats {

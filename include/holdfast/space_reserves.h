@@ -10,9 +10,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Returns true if the disk has room for the state file's data plus a reserve.  Even a delete
- * needs new pages, so the reserve must suffice to delete all keys.  The reserve is computed from
- * `flushed`, the state machine's counters of space usage as of the last flush.
+/* Returns true if both the disk and LMDB's map have room for the state file's data plus a reserve.
+ * Even a delete needs new pages, so the reserve must suffice to delete all keys.  The reserve is
+ * computed from `flushed`, the state machine's counters of space usage as of the last flush.
  *
  * Whatever the result, sets *needed_disk_bytes to the total disk space needed, including the
  * space that is kept free for the log. */

@@ -1,7 +1,9 @@
-/* state_keys.h - visits the keys of one revision of a backup, each with its time to live.
+/* state_keys.h - visits the keys of a backup as they were at a given revision, each with its time
+ * to live.
  *
- * `holdfast export` and `holdfast restore` both use this walk, so they give a key the same time to
- * live if the lease that it had at that revision has ended (statemachine_listed_lease). */
+ * A backup has old versions of keys, but only the current leases.  If an old version's lease has
+ * ended since, its time to live has to be guessed (statemachine_listed_lease).  `holdfast export`
+ * and `holdfast restore` share this code, so that both make the same guess. */
 #ifndef HOLDFAST_STATE_KEYS_H
 #define HOLDFAST_STATE_KEYS_H
 

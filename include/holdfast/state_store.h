@@ -31,8 +31,8 @@ enum state_table {
     /* Maps each deleted key to the point in the history (revision and change number) at which it
      * was deleted. */
     TABLE_DELETED,
-    /* Indexes some of each key's changes, by key and by revision.  A read of an old revision uses
-     * this index to skip most of a long history. */
+    /* A sparse index of each key's history: every 32nd version (VERSION_STRIDE), and every put that
+     * recreates the key.  A read of an old revision uses it to skip most of a long history. */
     TABLE_VERSIONS,
     /* Maps a position (a revision, and a number within it) to the change made there, with its
      * value.  New rows go to the end of this table. */
@@ -162,9 +162,9 @@ struct state_store {
     bool exceeds_memory;
     /* The total time that reads have waited for pages that were not in the page cache. */
     uint64_t waited_us;
-    /* Measures the extra processor time that reads have spent on the checksums of long keys.  A
-     * long key is stored in several segments (long_keys.h).  Reading a key of n segments adds n -
-     * 1, so an ordinary key adds nothing. */
+    /* Counts the extra key segments whose checksums reads have verified, as a measure of the work
+     * that long keys cause.  A long key is stored in several segments (long_keys.h).  Reading a key
+     * of N segments adds N - 1, so an ordinary short key adds nothing. */
     uint64_t verified_segments;
 
     /* While `no_wait` is true, a get that needs a page from the disk may return ERR_OVERLOADED

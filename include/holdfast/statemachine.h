@@ -35,8 +35,8 @@ struct statemachine;
  * microsecond.  WORK_SLICE (about 1.6 ms) is a typical budget for one call into the state
  * machine. */
 enum { WORK_SLICE = 32 * 1024, WORK_PER_US = 20 };
-/* The approximate upper bound on the bytes that one unit of work adds to the write buffer.  It
- * holds both for applying entries and for deleting compacted versions. */
+/* One unit of work adds at most about this many bytes to the write buffer, whether the work is
+ * applying entries or deleting compacted versions. */
 enum { WORK_BUFFER_BYTES = 32 };
 /* Changing one table row costs at least this many units of work (about 50 ns each). */
 enum { WORK_ROW_MIN = 8 };

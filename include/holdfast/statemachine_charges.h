@@ -1,5 +1,5 @@
-/* statemachine_charges.h - reports an upper bound on how much all writes so far have grown the
- * state's file (src/statemachine/charges.c).
+/* statemachine_charges.h - keeps count of the disk space that writes may take in the state's file
+ * (src/statemachine/charges.c).
  *
  * The *charge* of a change is the most that it can add to the file, in bytes.  The leader sets a
  * limit on the total of all charges, so that no committed write can overfill a disk.
@@ -27,9 +27,9 @@ struct charges {
      * Those bytes are charged in advance, when the key is created.  `prepaid` is the part of
      * `charged` that is for deleting the keys that exist now. */
     uint64_t prepaid;
-    /* The bytes that each member keeps free so that deletes work even when the store is full.  A
-     * delete may need space to record its result, for answering a retry.  These bytes are not part
-     * of `charged`.  Instead, each member subtracts them from the free space that it reports. */
+    /* Disk space that every node keeps free, in addition to `charged`, so that clients can still
+     * delete keys when the cluster is full.  A delete with an idempotency key needs space, because
+     * its response is stored for retries. */
     uint64_t result_reserve;
 };
 /* How much space the writes have used, and the limits at which further writes are refused. */
@@ -41,8 +41,7 @@ struct state_account {
     /* A write is refused if it would raise `data_bytes`, the size of the current keys and values,
      * above `quota`.  A quota of 0 means no limit. */
     uint64_t data_bytes, quota;
-    /* The value that `charged` had at the last completed flush to disk, and the bytes that were
-     * reserved for deletes at that time. */
+    /* `charged` and the related totals, as they were at the last completed flush to disk. */
     struct charges durable;
 };
 struct state_account statemachine_account(const struct statemachine *sm);

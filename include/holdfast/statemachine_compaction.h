@@ -23,8 +23,9 @@ struct statemachine;
 /* Returns the compaction revision, which is the oldest revision that a new read or watch may ask
  * for.  Returns 0 if nothing has been compacted. */
 uint64_t statemachine_compacted(const struct statemachine *sm);
-/* Returns the oldest revision that a read already in progress can still use.  Key versions that are
- * needed only to read older revisions have been deleted on this node, or are being deleted. */
+/* Returns the oldest revision that a read already in progress can still use.  It can be older than
+ * statemachine_compacted, because this node deletes the compacted key versions some time after the
+ * compaction.  Below the returned revision, that deletion has begun or finished. */
 uint64_t statemachine_horizon(const struct statemachine *sm);
 /* Returns the approximate size of all changes after the compaction revision. */
 uint64_t statemachine_history_bytes(const struct statemachine *sm);
@@ -32,9 +33,10 @@ uint64_t statemachine_history_bytes(const struct statemachine *sm);
  * approximate size of the changes that wait for a sweep: those compacted since the last call of
  * statemachine_begin_sweep. */
 uint64_t statemachine_unswept_bytes(const struct statemachine *sm);
-/* Finds how far the history may be compacted.  Sets *revision to the later of these two:
- *   - The latest revision that is followed by at least `bytes` of changes.
- *   - The latest revision that was made before the time `time_ms`.  Pass 0 to go by size alone.
+/* Sets *revision to the latest revision up to which the history may be compacted.  A revision may
+ * be compacted for either of two reasons:
+ *   - Size: the changes after it take at least `bytes`.
+ *   - Age: it was made before `time_ms`.  A `time_ms` of 0 turns this rule off.
  *
  * If nothing more may be compacted, sets *revision to statemachine_compacted. */
 MUST_CHECK enum err statemachine_find_compaction(struct statemachine *sm, uint64_t bytes,
@@ -49,9 +51,9 @@ bool statemachine_is_sweeping(const struct statemachine *sm);
 /* Continues to delete compacted versions, until none is left or the time budget `*work` is
  * spent. */
 MUST_CHECK enum err statemachine_sweep(struct statemachine *sm, uint64_t *work);
-/* Returns how far the sweep has got: it has deleted every key version that was replaced at or
- * before the returned revision.  The deletes may still be in the write buffer, and not yet on
- * disk. */
+/* Returns how far the sweep has got: it has deleted every key version that is not needed to read
+ * or watch from the returned revision on.  The deletes may still be in the write buffer, and not
+ * yet on disk. */
 uint64_t statemachine_swept(const struct statemachine *sm);
 /* Like statemachine_swept, but counts only deletes that were flushed to the state store. */
 uint64_t statemachine_durable_swept(const struct statemachine *sm);

@@ -25,17 +25,19 @@
 
 struct statemachine;
 
-/* A value that the field `renewal` of struct lease can have in place of a Raft term.  It means that
- * the lease is *silent*: no keepalive has arrived since the time `silent_since_ms`. */
+/* `lease.renewal` is normally the Raft term of the lease's last keepalive.  It is LEASE_SILENT if
+ * no keepalive has arrived since the lease was created, or since a new leader restarted the
+ * countdown of its time to live. */
 #define LEASE_SILENT 0
 
 /* Returns `ttl_ms` plus a safety margin, so that a node never expires a lease earlier than the
- * client expects.  Their clocks may differ in speed by up to 1/DRIFT, so that fraction is added.
- * One more millisecond makes up for the rounding of the clock. */
+ * client expects. */
 static inline uint64_t lease_ttl_with_drift_ms(uint64_t ttl_ms)
 {
-    enum { DRIFT = 1000 };
-    return ttl_ms + ttl_ms / DRIFT + 1;
+    /* The node's clock may run up to 0.1% faster than the client's. */
+    uint64_t drift_ms = ttl_ms / 1000;
+    uint64_t rounding_ms = 1; /* Clock readings are rounded to whole milliseconds. */
+    return ttl_ms + drift_ms + rounding_ms;
 }
 
 struct lease {
@@ -43,17 +45,21 @@ struct lease {
     /* The number of keys that are bound to the lease.  A large log entry is applied in several
      * steps, and this number can change after each step. */
     uint64_t n_keys;
-    /* The Raft term of the lease's last keepalive.  A leader logs only the first keepalive of each
-     * term, so the replicated state knows the term but not the time.
+    /* The Raft term of the lease's last keepalive.  Only the first keepalive of each term is
+     * written to the Raft log, so the replicated state knows the term but not the time.
      *
-     * The value is LEASE_SILENT (no term) for a new lease, and again once a new leader has
-     * restarted the lease's countdown.  The next keepalive sets a term again. */
+     * `renewal` is LEASE_SILENT until the first keepalive.  After a change of leader, the time of
+     * the last keepalive is lost.  So the state machine restarts the countdown of the time to live,
+     * and resets `renewal` to LEASE_SILENT, unless a keepalive has already arrived in the new
+     * term. */
     uint64_t renewal;
-    /* The time from which the lease's time to live is counted.  Valid only if `renewal` is
-     * LEASE_SILENT, as it always is for a lease that a put has created for a single key.
+    /* The time at which the countdown of the lease's time to live began.  Valid only while no
+     * keepalive has arrived since then, that is, while `renewal` is LEASE_SILENT.
      *
-     * For such a single-key lease, the time is a value of statemachine_lease_clock.  For any other
-     * lease, it is that clock minus the time spent in elections (statemachine_election_ms). */
+     * For a key that was put with a time to live, this is a reading of statemachine_lease_clock.
+     * Other leases need keepalives, which clients cannot send during elections.  So for those
+     * leases, the total time spent in elections (statemachine_election_ms) is subtracted from the
+     * reading. */
     uint64_t silent_since_ms;
 
     /* ---- fields that are not replicated, which the node sets while it is the leader
@@ -66,9 +72,9 @@ struct lease {
     raft_term term;   /* The Raft term in which `due_ms` was set, or 0 if it is not set. */
     raft_term ending; /* The Raft term in which this node proposed to expire the lease, or 0. */
 };
-/* Returns the lease with this id, or NULL.  Finds only the leases that are kept in memory, not
- * those that a put with a time to live creates.  The pointer is valid until the next entry is
- * applied. */
+/* Returns the lease with this id, or NULL.  Finds only the leases that are kept in memory.  A put
+ * with a time to live creates a single-key lease that is not among them.  The pointer is valid
+ * until the next entry is applied. */
 struct lease *statemachine_lease(const struct statemachine *sm, uint64_t id);
 /* Copies the lease with this id to *out.  Returns ERR_NO_LEASE if there is none, or an error of the
  * store.  Unlike statemachine_lease, this also finds the lease that a put with a time to live
@@ -84,8 +90,9 @@ struct key_lease {
     bool single;     /* True if the lease was created for this key alone, by a put with a TTL. */
     /* True if the lease no longer exists.  `ttl_ms` is then a default, LEASE_TTL_UNKNOWN_MS. */
     bool has_ended;
-    /* True if statemachine_listed_lease had to look up the key's current version, because the
-     * listed lease has ended. */
+    /* Set only by statemachine_listed_lease, for a key that was read at a past revision.  True if
+     * the lease that the key had at that revision has ended.  If the key has another lease now, the
+     * fields above describe that one, and `has_ended` is false. */
     bool needed_lookup;
 };
 /* Describes the lease `id` to which a key is bound.  An `id` of 0 means that the key has no lease.
@@ -93,9 +100,11 @@ struct key_lease {
  * LEASE_TTL_UNKNOWN_MS.  Fails only with an error of the store. */
 MUST_CHECK enum err statemachine_key_lease(struct statemachine *sm, uint64_t id,
                                            struct key_lease *out);
-/* Like statemachine_key_lease, for the lease of `listed`, a key that was read at a past revision.
- * If that lease has ended and the key now has another lease, *out describes the other lease.  That
- * is common, because each put with a time to live replaces the key's lease. */
+/* Like statemachine_key_lease, for a key that was read at a past revision.
+ *
+ * The key's lease at that revision has often ended, because each put with a time to live replaces
+ * the lease.  In that case *out describes the key's current lease, as the best guess.  If the key
+ * has no lease now, *out reports the old lease as ended. */
 MUST_CHECK enum err statemachine_listed_lease(struct statemachine *sm, const struct kv_item *listed,
                                               struct key_lease *out);
 /* Returns the number of leases that clients have created explicitly, which LEASES_MAX limits.  The
@@ -111,9 +120,9 @@ uint64_t statemachine_lease_clock(const struct statemachine *sm);
  * from the last log entry of one term to the first entry of the next.  Clients cannot send
  * keepalives then, so a lease that needs keepalives does not age during that time. */
 uint64_t statemachine_election_ms(const struct statemachine *sm);
-/* Returns the shortest time to live among the silent leases in memory, or UINT64_MAX if there are
- * none.  A lease is silent (LEASE_SILENT) if it has had no keepalive since it was created, or since
- * a new leader restarted its countdown. */
+/* Returns the shortest time to live among the leases that have had no keepalive since their
+ * countdown began (LEASE_SILENT), or UINT64_MAX if there are none.  Ignores keys that were put with
+ * their own time to live. */
 uint64_t statemachine_silent_ttl_ms(const struct statemachine *sm);
 /* Returns the earliest deadline among the keys that were put with their own time to live, or
  * UINT64_MAX if there are none.  The deadline is a time on the lease clock
@@ -164,9 +173,11 @@ void statemachine_set_lease_due(struct statemachine *sm, struct lease *lease, ra
 MUST_CHECK enum err statemachine_lease_keys(struct statemachine *sm, uint64_t id,
                                             struct slice after, struct list_result *result,
                                             uint64_t *work);
-/* Returns OK if `token` has `access` to every key of lease `id`, or if `token` is 0.  Otherwise
- * returns ERR_FORBIDDEN or an error of the store.  Subtracts its cost from the time budget `*work`,
- * but finishes even if the budget runs out. */
+/* Returns OK if the client has `access` to every key of lease `id`.  Otherwise returns
+ * ERR_FORBIDDEN or an error of the store.  `token` is the id of the client's token.  A `token` of 0
+ * means no token, and skips the check.
+ *
+ * Subtracts its cost from the time budget `*work`, but finishes even if the budget runs out. */
 MUST_CHECK enum err statemachine_authorize_lease(struct statemachine *sm, uint64_t id,
                                                  uint64_t token, enum auth_access access,
                                                  uint64_t *work);

@@ -41,13 +41,16 @@ struct restore_point {
     /* A rollback may bring back a key whose lease has since ended.  The lease's time to live is no
      * longer known, so the key gets this time to live instead.  0 means LEASE_TTL_UNKNOWN_MS. */
     uint64_t unknown_ttl_ms;
-    /* The ended leases for which the caller has a better guess, in ascending order of their ids. */
+    /* Times to live for individual ended leases, which override `unknown_ttl_ms`.  Sorted by lease
+     * id, in ascending order. */
     const struct restored_ttl *ttls;
     size_t n_ttls;
 };
 /* Prepares a restored state, before any node runs on it.  Rolls back all revisions after
- * point->revision.  Also marks the state so that the next applied entry raises the revision above
- * all revisions of the old cluster (see jump_target).
+ * point->revision.
+ *
+ * The restored cluster must not reuse the old cluster's revision numbers.  So the function also
+ * records in the state that the revision must jump above them, when the next log entry is applied.
  *
  * Call this function repeatedly until it sets *done.  The state may be flushed between calls.
  * Returns ERR_OUT_OF_RANGE if point->revision is compacted or does not exist yet. */

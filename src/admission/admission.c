@@ -312,9 +312,7 @@ struct blob *admission_seal(const char *authorization, const struct credential *
     return sealed;
 }
 
-/* Decrypts the root token in the cookie `sealed`, and returns true if the token is still valid.
- * The cookie is encrypted with a key that is derived from the token, but does not say which of the
- * root tokens it holds.  So this function tries the key of each current root token. */
+/* Decrypts the root token in the cookie `sealed`, and returns true if the token is still valid. */
 static bool unseal_root_token(struct admission *admission, struct slice sealed, uint64_t now_ms,
                               struct credential *out)
 {
@@ -324,6 +322,8 @@ static bool unseal_root_token(struct admission *admission, struct slice sealed, 
     bool is_open = false;
     if (admission->root_tokens != NULL)
         root_tokens_copy(admission->root_tokens, now_ms, &digests);
+    /* `sealed` holds an encrypted root token, but does not say which one.  The encryption key is
+     * derived from the token's digest, so try the digest of every root token. */
     for (unsigned i = 0; !is_open && i < digests.n; i++)
         is_open = sealed_token_open(sealed, (struct seal){ digests.at[i], no_salt }, &parsed);
     if (is_open)
@@ -494,9 +494,9 @@ bool admission_has_failures(const struct admission *admission, uint64_t now_ms)
 
 void admission_count_failure(struct admission *admission, const char *address, uint64_t now_ms)
 {
-    /* An address that reaches the limit on failures is locked out for at most one period.
-     * Concurrent requests can overshoot the limit, and each extra failure prolongs the lockout.
-     * The factor 2 is a margin for that case. */
+    /* An upper bound on how long an address with too many failed authentications stays locked
+     * out.  A lockout normally lasts at most AUTH_FAILURES_PERIOD_MS.  The factor 2 is a margin
+     * for requests that were already running, whose failures prolong the lockout. */
     uint64_t lockout_max_ms = 2 * AUTH_FAILURES_PERIOD_MS;
     /* Requests are checked for a lockout only until `lockouts_end_ms`, so extend that time. */
     atomic_store_explicit(&admission->lockouts_end_ms, now_ms + lockout_max_ms,

@@ -39,9 +39,9 @@ static void derive_key(struct seal seal, unsigned char key[AUTH_DIGEST_SIZE])
     SHA256_Init(&sha256);
     SHA256_Update(&sha256, purpose, sizeof purpose);
     SHA256_Update(&sha256, seal.digest, AUTH_DIGEST_SIZE);
-    /* Anyone who has an old login token of the user, even an expired one, can compute
-     * seal.digest.  So mix in the password's salt, which no token reveals.  Otherwise the old
-     * token would suffice to decrypt the user's current cookie. */
+    /* For a user with a password, `seal.digest` is not secret: it can be computed from any of
+     * the user's login tokens, even an expired one.  So also mix in the salt of the user's
+     * password, which no token reveals. */
     SHA256_Update(&sha256, seal.salt, AUTH_SALT_SIZE);
     SHA256_Final(key, &sha256);
 }

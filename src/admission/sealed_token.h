@@ -14,8 +14,8 @@
  * token, so any node can derive the key and decrypt the cookie. */
 struct seal {
     const unsigned char *digest; /* Points to the token's digest, of AUTH_DIGEST_SIZE bytes. */
-    /* Points to AUTH_SALT_SIZE bytes.  If a user got the token by logging in with a password, they
-     * are the salt of that password.  Otherwise they are all zero. */
+    /* Points to the salt of the user's password, of AUTH_SALT_SIZE bytes.  The salt is all zeros if
+     * the token does not come from a login with a password. */
     const unsigned char *salt;
 };
 

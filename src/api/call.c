@@ -215,28 +215,33 @@ static bool saw_latest_state(const struct op *completed)
 {
     if (!op_is_read(completed) && !op_is_write(completed))
         return false;
-    /* A CONSISTENCY_AVAILABLE request is linearizable unless it falls back to the node's local
-     * state.  After such a fallback, `read.consistency` is no longer CONSISTENCY_AVAILABLE. */
+    /* If a CONSISTENCY_AVAILABLE request falls back to a stale read, the node overwrites
+     * `read.consistency` with CONSISTENCY_STALE.  So a request that still has
+     * CONSISTENCY_AVAILABLE was served linearizably. */
     return completed->read.consistency == CONSISTENCY_LINEARIZABLE ||
            completed->read.consistency == CONSISTENCY_AVAILABLE;
 }
 
-/* Call when `op` has completed.  If the node has accepted the client's token, sets
- * `is_confirmed`, so that the rest of the call skips verifying the token.  This deliberately
- * lets a long stream outlive the login token or the password with which it began. */
+/* Runs after `op` has completed.  May set `is_confirmed`, so that the remaining ops of this API
+ * call do not verify the client's secret again.  The purpose is that a long stream is not cut
+ * off when its login token expires, or when the user's password changes. */
 static void confirm_token(struct op *op)
 {
     bool token_was_accepted = op->err == OK && op->need.identity;
     if (!token_was_accepted)
         return;
-    /* Requests on roles or tokens must verify the token every time, so that changing a password
-     * locks out an attacker at once. */
+    /* A call that manages roles or tokens is verified again at every step.  If an attacker has
+     * logged in with a stolen password, changing the password must stop such a call at once. */
     if ((op->need.areas & AREA_AUTH) != 0)
         return;
-    /* A node with stale state may have accepted a token that is no longer valid, so leave the
-     * token unconfirmed in that case.  A watch is exempt, because it must be able to start
-     * during an election. */
-    if (saw_latest_state(op) || op->type == OP_WATCH)
+    /* A node with stale state may accept a token that is no longer valid.  So confirm the token
+     * only if `op` saw the latest state. */
+    if (saw_latest_state(op))
+        op->credential.is_confirmed = true;
+    /* Confirm a watch's token even on stale state.  A watch must be able to start during an
+     * election, so it never waits for the latest state.  Left unconfirmed, every watch would be
+     * cut off by the routine expiry of its login token. */
+    if (op->type == OP_WATCH)
         op->credential.is_confirmed = true;
 }
 
@@ -337,9 +342,9 @@ static void submit_ready_copying_writes(struct api *api)
                                                    call->metered_bytes, now_ms);
         bool is_within_rate_limit = wait_ms == 0;
         if (is_within_rate_limit && now_ms < call->op.deadline_ms && !api->detached) {
-            /* Only the write's result tells how many stored bytes it has copied, and the rate
-             * limit must count them.  A write that timed out would have no result, but might
-             * still be applied.  So replace the client's timeout with the maximum. */
+            /* Only the write's result says how many bytes were copied, and the rate limiter
+             * needs that number.  A write that times out has no result, but may still be
+             * applied.  So use the longest timeout instead of the client's. */
             call->op.deadline_ms = now_ms + api->defaults.timeout_max_ms;
             node_submit(api->node, &call->op);
         } else {
@@ -394,8 +399,8 @@ struct op *call_prepare(struct call *call, enum op_type type)
     return op;
 }
 
-/* Submits call->op to the node, with the timeout and consistency in `parameters`.  These may differ
- * from the parameters that the client has sent. */
+/* Submits call->op to the node, with the timeout and consistency in `parameters`.  A caller can
+ * pass its own `parameters` in place of the client's, for example to force a linearizable read. */
 static void submit_with(struct call *call, const struct parameters *parameters,
                         void (*finish)(struct call *))
 {

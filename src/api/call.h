@@ -317,12 +317,13 @@ bool path_strip_suffix(struct slice *rest, const char *suffix);
  * own, both functions call `next` directly. */
 void call_to_main(struct call *call, struct worker *worker, void (*next)(struct call *));
 void call_from_main(struct call *call, struct worker *worker, void (*next)(struct call *));
-/* Returns the node's status, as it was when the node last completed call->op.  Returns
- * worker_node_status() instead if call->op is in flight, or has never completed. */
+/* Returns the copy of the node's status that came with the result of call->op.  If call->op is in
+ * flight or has no result yet, returns worker_node_status() instead. */
 const struct node_status *call_node_status(struct call *call);
-/* Returns the worker's cached copy of the node's status, and starts a refresh of that cache.  On a
- * worker thread, the result can be slightly out of date, and its clocks can be much older
- * (status_push.h). */
+/* Returns the worker's cached copy of the node's status, and starts a refresh of that copy.
+ *
+ * On a worker thread, the copy can be slightly out of date.  Its time fields, such as `wall_ms`,
+ * can be much older, because the node sends no update if only they have changed (status_push.h). */
 const struct node_status *worker_node_status(struct worker *worker);
 /* Returns true if the node authenticates clients, because it runs with --auth or because
  * authentication was enabled through etcd's API. */

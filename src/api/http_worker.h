@@ -141,8 +141,8 @@ struct worker {
 struct api {
     struct api_config config;
     struct event_base *base;
-    /* Only call.c submits requests to the node.  status_push.c reads its status on the node's
-     * thread.  Other files call only the node's thread-safe getters. */
+    /* Only call.c submits requests to the node.  status_push.c reads the node's status, and does
+     * so on the node's thread.  Other files call only the node's thread-safe getters. */
     struct node *node;
     struct identity identity; /* A copy of the node's identity, which any thread may read. */
     struct parameter_defaults defaults;
@@ -179,7 +179,9 @@ struct api {
     struct worker *workers;
     unsigned n_workers;
     struct task_inbox inbox; /* Receives the tasks that worker threads send to the node's thread. */
-    struct event *status_check; /* The timer of status_push.c.  NULL without HTTP threads. */
+    /* A periodic timer that sends the node's status to the HTTP threads if it has changed
+     * (status_push.h).  NULL if there are no HTTP threads. */
+    struct event *status_check;
 };
 
 /* Initialises a worker that runs on the event loop `base`.  If `base` is NULL, the worker gets its

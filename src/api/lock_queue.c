@@ -87,10 +87,9 @@ static bool finish_if_interrupted(struct call *call)
 
 /* ---- Reading the queue */
 
-/* Returns true if `item` is an entry in the queue of the waiter's lock.
- *
- * For the lock "jobs", the key must look like "jobs/ID" or "jobs/.../ID", where ID is the id of an
- * existing lease.  The caller has checked that. */
+/* Returns true if `item` is an entry in the queue of the waiter's lock.  An entry's key has the
+ * form NAME/LEASE: the lock's name and a lease id.  `item` must come from a listing with the
+ * option `locks_only`, which has already checked that the lease LEASE exists. */
 static bool is_queue_entry(const struct lock_waiter *waiter, const struct kv_item *item)
 {
     size_t skip = waiter->prefix.size;
@@ -155,9 +154,11 @@ static struct kv_op guard(struct slice key, enum kv_aspect aspect, enum kv_relat
                            .number = number };
 }
 
-/* Implements encode_if_waiting for a semaphore.  The transaction applies `op` only if all keys in
- * `waiter->ahead` still exist, with the same create revisions and leases.  Those keys are enough to
- * fill the semaphore, so while they exist, the waiter cannot be a holder. */
+/* Encodes a transaction that applies `op` only if the waiter has not got the semaphore yet.
+ *
+ * The semaphore admits `limit` clients, and `waiter->ahead` has the keys of `limit` clients that
+ * are ahead of the waiter in the queue.  While all those keys remain, the waiter cannot be
+ * admitted.  So the transaction checks that each still has its create revision and its lease. */
 static struct blob *encode_if_all_ahead(const struct lock_waiter *waiter, struct kv_op op)
 {
     size_t key_size_max = waiter->name.size + LOCK_KEY_SUFFIX_MAX + 1;
@@ -225,6 +226,16 @@ static bool knows_keys_ahead(const struct lock_waiter *waiter)
     return waiter->limit > 1 ? waiter->n_ahead >= waiter->limit : waiter->predecessor != NULL;
 }
 
+static struct blob *encode_if_any_older_key(const struct lock_waiter *waiter, struct kv_op op)
+{
+    struct kv_op no_key_is_older =
+        guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
+    no_key_is_older.scope = SCOPE_PREFIX;
+    /* The "then" branch is empty, and `op` is the "else" branch. */
+    const struct kv_op ops[] = { no_key_is_older, op };
+    return command_encode_txn(ops, 1, 0, 1);
+}
+
 void lock_queue_abandon(struct call *call)
 {
     const struct lock_waiter *waiter = call->ctx;
@@ -238,23 +249,20 @@ void lock_queue_abandon(struct call *call)
         lock_queue_clean_up(call, command_encode_program(&dequeue, 1));
         return;
     }
-    /* An earlier attempt of this request created the waiter's key, and may have told the client
-     * that it holds the lock.  Deleting the key would then release the lock without the client's
-     * knowledge.  So make the delete conditional on an older key still being in the queue, which
-     * proves that the client never got the lock. */
+    /* The client's key already existed, so this request is a retry.  An earlier attempt may have
+     * given the client the lock, and deleting the key would then release the lock without the
+     * client's knowledge.  So all the cases below delete the key only if another client is still
+     * ahead in the queue. */
     if (waiter->uses_etcd_api) {
-        struct kv_op is_first =
-            guard(waiter->prefix, ASPECT_CREATE_REVISION, RELATION_GTE, waiter->position);
-        is_first.scope = SCOPE_PREFIX;
-        const struct kv_op unless_first[] = { is_first, dequeue };
-        lock_queue_clean_up(call, command_encode_txn(unless_first, 1, 0, 1));
+        lock_queue_clean_up(call, encode_if_any_older_key(waiter, dequeue));
         return;
     }
-    /* With no proof that the client is still waiting, leave its key until its lease expires. */
+    /* The client may hold the lock, so leave its key in place until its lease expires. */
     if (!knows_keys_ahead(waiter))
         return;
-    /* An earlier waiter's key is no proof if someone has overwritten it without its lease.  Such a
-     * key still exists after that waiter has left the queue. */
+    /* encode_if_waiting takes the existence of the keys ahead as proof that our client does not
+     * hold the lock.  That proof fails if a put has detached one of those keys from its lease:
+     * the key can then still exist after its owner has left the queue.  So delete nothing. */
     if (waiter->has_detached_key_ahead)
         return;
     lock_queue_clean_up(call, encode_if_waiting(waiter, dequeue));
@@ -270,7 +278,8 @@ static bool may_be_next(struct lock_waiter *waiter, const struct kv_page *change
     if (waiter->limit == 1)
         return changes->size > 0;
     for (size_t at = 0; kv_page_next_change(changes, &at, &change);) {
-        /* An overwrite can take a key out of the queue, by changing the key's lease. */
+        /* Whether a key counts as a queue entry depends on its lease (is_queue_entry).  An
+         * overwrite may change the lease, so list the queue again. */
         bool is_overwrite = !change.deleted && change.item.version > 1;
         if (is_overwrite)
             return true;
@@ -299,15 +308,16 @@ static void on_watched(struct call *call)
     } else if (is_irrelevant_change && time_to_renewal_ms(waiter, call_now_ms(call)) > 0) {
         /* Do not renew the lease early.  Each change to a semaphore's queue wakes all of its
          * waiters, so renewing at every wake-up would cause a flood of renewals. */
-        call->parameters.timeout_ms = waiter->timeout_ms;
+        call->parameters.timeout_ms = waiter->op_timeout_ms;
         continue_waiting(call);
     } else if (!finish_if_interrupted(call)) {
         uint64_t now_ms = call_now_ms(call);
         uint64_t left_ms = saturating_sub(waiter->deadline_ms, now_ms);
-        uint64_t grace_ms = waiter->timeout_ms;
-        /* Give the lease renewal a long timeout, so that it can survive an election.  `grace_ms`
-         * lets a renewal finish even if it begins at the waiter's deadline. */
-        call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, left_ms + grace_ms);
+        /* Give the renewal a long timeout, so that it can outlast an election: all the time that
+         * the client is still willing to wait for the lock.  Add `op_timeout_ms`, so that a
+         * renewal at the very end of that time can finish too. */
+        uint64_t timeout_ms = left_ms + waiter->op_timeout_ms;
+        call->parameters.timeout_ms = (uint32_t)MIN(waiter->ttl_ms, timeout_ms);
         waiter->renewed_ms = now_ms;
         call_keepalive(call, waiter->lease, continue_waiting);
     }
@@ -436,14 +446,15 @@ void lock_queue_enter(struct call *call, struct slice value)
     waiter->key = key;
     waiter->renewed_ms = call_now_ms(call);
     struct kv_op put = { KV_SET, .key = key, .lease = waiter->lease, .value = value };
-    struct kv_op ops[] = { guard(key, ASPECT_EXISTS, RELATION_EQ, 1),
-                           guard(key, ASPECT_LEASE, RELATION_EQ, waiter->lease), put };
-    /* The two guards mean: put the key, unless it already exists without `waiter->lease`.  A guard
-     * that fails skips the one operation after it. */
-    ops[0].skip = ops[1].skip = 1;
+    struct kv_op if_exists = guard(key, ASPECT_EXISTS, RELATION_EQ, 1);
+    struct kv_op if_our_lease = guard(key, ASPECT_LEASE, RELATION_EQ, waiter->lease);
+    if_exists.skip = 1;    /* If the key is absent, skip the lease check and go to the put. */
+    if_our_lease.skip = 1; /* If the existing key has another lease or none, skip the put. */
+    const struct kv_op ops[] = { if_exists, if_our_lease, put };
     if (waiter->uses_etcd_api) {
         /* The key's name contains a lease id that the client chose, so the name may already be in
-         * use for other data.  The guards keep us from overwriting that data. */
+         * use for other data.  The guards keep us from overwriting that data.  If they skip the
+         * put, the wait ends with LOCK_REMOVED. */
         call_write(call, command_encode_program(ops, 3), on_entered);
     } else {
         /* The key's name contains a lease id that the node chose, so only an earlier attempt of

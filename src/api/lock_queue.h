@@ -1,6 +1,6 @@
 /* lock_queue.h - waiting for a lock, for REST's /locks and for etcd's Lock and Election services.
  *
- * A client that wants the lock `jobs` is called a candidate.  It writes the key jobs/LEASE, where
+ * A client that wants the lock `jobs` is called a waiter.  It writes the key jobs/LEASE, where
  * LEASE is the id of its lease (lock_key.h).  These keys form a queue, ordered by create revision,
  * and the oldest key holds the lock.  Each waiter watches only the key directly ahead of its own,
  * so a release wakes only one waiter:
@@ -17,20 +17,7 @@
  * ahead can then admit a waiter, so the waiter watches the whole queue.  But it reads the queue
  * again only when it has seen enough deletions for its turn to have come.
  *
- * There may be unrelated keys under jobs/, such as data or the candidates for a lock named jobs/x.
- * Waiters that use etcd's API wait for those keys too, while REST waiters ignore them.  Both kinds
- * of waiter wait for every earlier candidate for `jobs`, so the lock works across the two APIs.
- *
- * Someone may overwrite jobs/c with a put that names no lease, which detaches the key from the
- * lease c.  Client `c` does not notice, and still believes that it holds the lock.  So REST waiters
- * count jobs/c as a candidate for as long as the lease c exists, even if the key is detached.
- *
- * A client may retry its lock request, and all attempts then share one key.  Suppose that one
- * attempt gives up after another has told the client that it holds the lock.  Deleting the key
- * would release the lock without the client's knowledge.  So an attempt that gives up deletes the
- * key only in two safe cases:
- *   - No other attempt has written the key.
- *   - Another key is still ahead in the queue, so no attempt can have got the lock. */
+ * docs/internals/REQUESTS.md covers unrelated keys under jobs/, overwritten keys, and retries. */
 #ifndef API_LOCK_QUEUE_H
 #define API_LOCK_QUEUE_H
 
@@ -65,11 +52,13 @@ struct lock_waiter {
     /* The time to live of `lease`, if the node must renew the lease during the wait.  0 if the
      * client renews the lease itself. */
     uint64_t ttl_ms;
-    /* The time at which the waiter gives up and leaves the queue.  Ignored if `ttl_ms` is 0. */
+    /* The time at which the waiter gives up and leaves the queue.  This field and
+     * `op_timeout_ms` apply only if the node renews the lease (`ttl_ms` is not 0).  A client
+     * that renews its own lease waits without a deadline. */
     uint64_t deadline_ms;
-    /* The timeout for a single request to the node, such as listing the lock's queue.  Ignored if
-     * `ttl_ms` is 0. */
-    uint32_t timeout_ms;
+    /* The usual timeout of a single request to the node.  Renewals of the lease have a longer
+     * timeout, which ends at `deadline_ms` + `op_timeout_ms` at the latest. */
+    uint32_t op_timeout_ms;
     void (*done)(struct call *call, enum lock_wait_result result);
     /* A buffer in which the handler may collect keys.  It is freed with the waiter. */
     struct kv_page items;
@@ -94,12 +83,14 @@ struct lock_waiter {
      * key.  `n_ahead` is the number of keys that it contained ahead of the waiter's. */
     bool found_own_key;
     uint64_t n_ahead;
-    /* For a semaphore (`limit` above 1): up to `limit` keys of clients that joined the queue before
-     * this waiter.  NULL for a plain lock. */
+    /* An array of the keys that are ahead of this waiter in a semaphore's queue, or NULL for a
+     * plain lock.  The array has room for as many keys as the semaphore may have holders
+     * (`limit`).  Further keys are left out, and it does not matter which. */
     struct key_ahead {
         uint64_t position;
-        /* The lease id in the key's name, such as 1f for "jobs/1f".  It equals `attached_lease`,
-         * unless someone has overwritten the key with another lease or with none. */
+        /* The lease id in the key's name: 0x1f for the key "jobs/1f".  It equals
+         * `attached_lease`, unless someone has overwritten the key with another lease or with
+         * none. */
         uint64_t named_lease;
         uint64_t attached_lease;
     } *ahead;
@@ -112,9 +103,9 @@ struct lock_waiter {
     /* True if the key just ahead of the waiter's in the lock's queue may have changed since the
      * queue was last listed. */
     bool needs_scan;
-    /* True if someone has overwritten an earlier waiter's key without that waiter's lease.  When
-     * that lease ends, the earlier waiter leaves the queue, but its key is not deleted.  So no
-     * watch fires, and this waiter must poll the queue. */
+    /* True if a put has detached a key ahead of this waiter from its lease.  A key NAME/LEASE
+     * counts as queued only while the lease LEASE exists.  But a detached key is not deleted
+     * when that lease ends, so no watch fires, and this waiter must poll the queue. */
     bool has_detached_key_ahead;
     /* The key of the waiter just ahead in the lock's queue, followed by a NUL byte.  NULL if no
      * such waiter is known. */

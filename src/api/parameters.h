@@ -94,8 +94,8 @@ struct parameters {
     uint64_t after; /* The log index after which GET /snapshot/entries begins. */
     bool stored;
     uint64_t revision; /* The revision at which to read, or 0 for the latest. */
-    /* The value of ?at=, which selects the revision to read by a revision number, a time or an age.
-     * call_prepare copies it into each request to the node. */
+    /* The value of ?at=, which says what past state to read.  It is a revision number, a time or
+     * an age.  call_prepare copies it into each request to the node. */
     struct when at;
     bool previous, initial;
     bool keep_ttl; /* True for a PUT with ?ttl=keep, which leaves the key's lease unchanged. */

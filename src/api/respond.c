@@ -692,9 +692,8 @@ void call_fail_op(struct call *call)
         call_explain_no_space(call, &problem);
         failure.is_final = exceeds_quota(op);
     }
-    /* The leader has refused the write, because there is no disk space to store its response for
-     * retries.  The default text of this error would wrongly blame the number of idempotency keys,
-     * so replace it. */
+    /* Here ERR_IDEMPOTENCY_FULL means that there is no disk space to store the write's response for
+     * retries.  Replace the error's default text, which blames the number of idempotency keys. */
     if (op->err == ERR_IDEMPOTENCY_FULL)
         problem_set(&problem, op->err,
                     "send the request without its Idempotency-Key, unless an earlier copy may "

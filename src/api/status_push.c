@@ -22,8 +22,9 @@ static void without_clocks(const struct node_status *status, struct node_status 
 /* A difference in the structs' padding would only cause a needless wake-up. */
 static bool has_changed(const struct node_status *before, const struct node_status *now)
 {
-    /* A token's expiry is computed from the later of the copy's clock and the real one.  So after
-     * the machine's clock was set back, an old copy would make tokens last too long. */
+    /* If the wall clock was set back, the status that the HTTP threads have cached holds a time
+     * in the future.  They would count a new token's lifetime from that time, so the token would
+     * expire too late.  Report a change, so that they get a new status. */
     if (now->wall_ms < before->wall_ms)
         return true;
     struct node_status a, b;

@@ -1,14 +1,14 @@
-/* status_push.h - keeps each HTTP thread's copy of the node's status up to date, without waking the
- * thread while nothing changes.
+/* status_push.h - keeps each HTTP thread's copy of the node's status up to date, without waking
+ * the thread while nothing changes.
  *
- * An HTTP thread cannot read the node's state, so it has a copy of the status (`cached_status` in
- * struct worker).  The node's thread checks its status every 50 ms, and sends it to the HTTP
- * threads if it has changed.  The status travels through the same queue as the results of requests,
- * so a thread never gets an older status after a newer one.
+ * An HTTP thread cannot read the node's state, so it has a copy of the status (`cached_status`
+ * in struct worker).  The node's thread checks its status every 50 ms, and sends it to the HTTP
+ * threads if it has changed.  The status travels through the same queue as the results of
+ * requests, so a thread never gets an older status after a newer one.
  *
- * A change in the clocks and the latency measurements alone is not sent.  Those fields of the copy
- * can therefore be arbitrarily old (see without_clocks in status_push.c).  The exception is a wall
- * clock that was set back: the copy's clock does not stay ahead of the node's. */
+ * The check ignores the clocks and the latency measurements, so those fields of the copy can be
+ * arbitrarily old (see without_clocks in status_push.c).  But the status is sent if the wall
+ * clock was set back, so that the copy's clock does not stay ahead of the node's. */
 #ifndef API_STATUS_PUSH_H
 #define API_STATUS_PUSH_H
 

@@ -17,8 +17,8 @@
  * clients that use little, so that they are still served when others have used up the budget. */
 enum { ANONYMOUS_DIVISOR = 8, OVERDRAFT_DIVISOR = 3 };
 
-/* A client that holds N may use the overdraft only if N / 4 of the overdraft then remains free for
- * smaller clients.  For example, a client that holds 8 MiB must leave 2 MiB free. */
+/* A client that uses the overdraft must leave some of it free for smaller clients: a quarter of the
+ * amount that the client holds.  For example, a client that holds 8 MiB must leave 2 MiB. */
 enum { LEFT_FOR_OTHERS_DIVISOR = 4 };
 
 struct budget_holder {
@@ -72,9 +72,9 @@ void budget_init(struct budget *budget, uint64_t limit)
     *budget = (struct budget){ .limit = limit, .mutex = PTHREAD_MUTEX_INITIALIZER };
 }
 
-/* Returns true if a client that holds `held` may take `amount` more, although the pool would then
- * exceed `limit`.  Only small clients may do so, which keeps a large client from locking them
- * out. */
+/* Returns true if a client that holds `held` may take `amount` more, although the pool would
+ * then exceed `limit`.  Only a client that holds little may do so.  Without this overdraft, one
+ * client could fill the pool and leave nothing for the others. */
 static bool may_overdraw(struct budget_pool *pool, uint64_t limit, uint64_t held, uint64_t amount)
 {
     uint64_t largest_held = held_by(RB_MAX(budget_amounts, &pool->amounts));

@@ -1,10 +1,10 @@
 /* log_recurring.c - logs that a recurring problem has ended.
  *
  * Some problems show only as repeated events, such as a refused peer or a client that hits a limit.
- * Nothing signals the end of such a problem: the events just stop.  The code that sees the events
- * logs a warning, and then omits that warning for about a minute.  So one minute without the
- * warning proves nothing, but after two minutes the events must have stopped.  This file then logs
- * that the problem has ended. */
+ * Nothing signals the end of such a problem: the events just stop.
+ *
+ * While the problem lasts, its warning is repeated about once a minute.  When the warning has not
+ * appeared for two minutes, this file logs that the problem has ended. */
 #include <holdfast/clock.h>
 #include <holdfast/log.h>
 

@@ -87,8 +87,8 @@ struct backup_loop {
     /* The earliest time for the next download of a full backup.  Like the next two times, it is on
      * the monotonic clock. */
     uint64_t next_download_ms;
-    /* If no log entries arrive until this time, an empty block is stored, as proof that the backup
-     * was still up to date. */
+    /* The time at which the next block (a batch of fetched log entries) is due even if it is
+     * empty.  An empty block records that the backup of an idle cluster is still up to date. */
     uint64_t next_idle_block_ms;
     uint64_t next_refresh_ms; /* The earliest time to fetch the list of members again. */
     uint64_t download_pause_ms;
@@ -292,8 +292,8 @@ static void on_download_ended(struct backup_loop *loop)
     loop->download = 0;
     memcpy(newest.name, loop->next.name, sizeof newest.name);
     path_of(loop, newest.name, path);
-    /* A backup file gets its final name only after it has been verified.  So the file shows whether
-     * the download succeeded, and the child's exit status is not needed. */
+    /* The child process creates `path` only after it has downloaded and verified the backup.  So
+     * the file, not the child's exit status, tells us whether the download succeeded. */
     if (!backup_file_read_position(path, &newest.position) ||
         !belongs_to_next_chain(loop, &newest.position)) {
         discard_next_chain(loop);
@@ -306,9 +306,10 @@ static void on_download_ended(struct backup_loop *loop)
     loop->next = NO_CHAIN;
     loop->download_pause_ms = DOWNLOAD_PAUSE_MIN_MS;
     loop->next_download_ms = clock_monotonic_ms() + DOWNLOAD_PAUSE_MIN_MS;
-    /* Tell backup_save_rotate the last revision of the log entries saved with the new backup.  That
-     * function keeps any old backup whose log entries go beyond `newest.position.revision`.  The
-     * old backup went on collecting entries during the download, so it might otherwise be kept. */
+    /* backup_save_rotate keeps an old backup if the log entries saved with it reach a higher
+     * revision than `newest.position.revision`.  So far that field covers only the new full
+     * backup, and not the entries that were saved during its download.  Include those entries,
+     * or the old backup, which received them too, would be kept. */
     newest.position.revision = max_u64(newest.position.revision, loop->current.revision);
     if (loop->session->flags.backups_kept > 0)
         backup_save_rotate(&loop->session->flags, loop->folder, &newest);

@@ -50,8 +50,8 @@ struct target {
      * NULL.  Only a backup to standard output uses this field, because a file is verified in full
      * after the download. */
     const char *fault;
-    /* Compared with an old backup's position, to decide whether this backup makes the old one
-     * obsolete.  Set by verify(). */
+    /* How far this backup's data reaches (its revision and log index).  verify() sets this field,
+     * and --keep uses it to decide which older backups are obsolete. */
     struct backup_position position;
     int write_errno; /* The errno of a failed write to the file, or 0. */
     /* True if the download had to start over after part of it went to standard output, which cannot

@@ -1,10 +1,10 @@
-/* lock_command.c - holdfast lock NAME [-- COMMAND ARG...]: runs a command while this process holds
- * a lock.
+/* lock_command.c - holdfast lock NAME [-- COMMAND ARG...]: runs a command while this process
+ * holds a lock.
  *
  * libholdfast renews the lock.  If renewals fail, the command gets SIGTERM when a quarter of the
  * lock's time to live is left, and SIGKILL before another client can acquire the lock.  These
- * signals must not be late.  So once the lock is lost, this process does nothing that can block,
- * such as printing a message or sending a request, until it has sent them.
+ * signals must not be late.  So once the lock is lost, this process sends the signals before it
+ * does anything that can block, such as printing a message or sending a request.
  *
  * Without a command, the process prints the fencing token and holds the lock until a signal
  * arrives. */
@@ -37,7 +37,9 @@
 #include <unistd.h>
 
 enum {
-    /* If the lock is revoked, the user's command gets SIGTERM, and this much later SIGKILL. */
+    /* The time between SIGTERM and SIGKILL for the user's command, if the lock is revoked.  It
+     * is also the longest time between the two signals for processes that the command leaves
+     * behind after an interrupt. */
     KILL_GRACE_MS = 1000,
     /* The longest wait between two checks of the lock.  A single long wait could end too late,
      * because its timer stops while the machine is suspended. */

@@ -60,7 +60,7 @@ struct pager {
     struct holdfast_result *page;
     uint64_t count;
     /* The store's revision when the first page was read.  The JSON document reports it as
-     * "revision". */
+     * "revision".  The output includes all writes up to that revision. */
     uint64_t revision;
     /* With --output=json: whether the start of the document, such as {"kvs":[, has been printed,
      * and whether any item has been printed after it. */

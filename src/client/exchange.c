@@ -85,8 +85,9 @@ static size_t write_to_sink(struct sending *sending, const char *data, size_t si
 {
     const struct holdfast_sink *sink = sending->sink;
     struct exchange *exchange = sending->exchange;
-    /* fork() normally waits until no thread is inside libcurl (fork.h), and this thread is inside.
-     * Allow forks for now, or a callback that calls fork() would deadlock. */
+    /* Our pthread_atfork handler makes fork() wait until no thread is inside libcurl.  The
+     * application's callbacks below run inside libcurl, so a callback that calls fork() would
+     * deadlock.  Allow forks while the callbacks run. */
     fork_allow();
     bool more = true;
     if (!exchange->sink_begun)

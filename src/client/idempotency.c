@@ -17,10 +17,10 @@
 #include <string.h>
 
 enum {
-    /* A write tells the cluster how long to remember its idempotency key.  For a key that the
-     * library generates, that time is the call's timeout plus this margin, which covers all
-     * retries.  The margin is short, because the keys of a client that has exited take up space
-     * until they expire. */
+    /* When the library generates an idempotency key, it asks the cluster to remember that key for
+     * the call's timeout plus this margin, which covers all retries of the call.  A longer margin
+     * would waste space: a client that exits leaves its idempotency keys behind until they
+     * expire. */
     WINDOW_MARGIN_S = 5 * 60,
     /* The longer time for which the cluster is asked to remember a key in two cases: the
      * application supplied the key, or an attempt had an unknown outcome.  A node grants at most

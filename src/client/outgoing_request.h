@@ -30,9 +30,9 @@ struct request {
     bool is_write;
     /* True if the path accepts the parameter ?timeout=, by which we pass on our deadline. */
     bool takes_timeout;
-    /* The value of ?wait=, or 0 for none: how long the node may wait for a transaction's
-     * comparisons to become true, or for a key to pop.  It is added to the call's timeout.  It is
-     * the total for all attempts, so a retry sends only the remainder. */
+    /* The value of ?wait=, or 0 for none: how long the node may block the request, for example
+     * until a transaction's comparisons become true.  This time is added to the call's timeout.
+     * All attempts share it, so a retry sends only the time that is left. */
     uint32_t wait_ms;
     /* True if the caller wants the raw response.  The body then need not be JSON, and an error
      * response is returned to the caller instead of causing a retry on another node.  Exception: if

@@ -455,9 +455,9 @@ static bool takes_extras(const struct holdfast_op *op)
 
 static void add_extras(struct buffer *body, const struct holdfast_op_extras *extras)
 {
-    /* `to` is a key prefix.  It makes a pop keep the item, and write a "taken" marker under that
-     * prefix.  Send even an empty `to`, which the node refuses.  If we omitted it, the pop would
-     * delete an item that the caller wanted to keep. */
+    /* If `to` is NULL, a pop deletes its item.  Otherwise `to` is the key prefix under which to
+     * mark the item as taken.  An empty prefix is invalid, but send it anyway, so that the node
+     * rejects the request.  Omitting it would delete an item that the caller wanted to keep. */
     if (extras->to.data != NULL)
         buffer_json_bytes(body, "to", extras->to);
     if (extras->delimiter.data != NULL)

@@ -110,12 +110,11 @@ static void extend_deadline_by_lookup(struct call *call, uint64_t lookup_ms)
     call->last_resort_ms += lookup_ms;
 }
 
-/* Updates the handle's list of nodes after a request to `node`: whether that node responded, and
- * which node is the leader.  If the response is a redirect, stores its target in `call->next`.
+/* Updates `call->db->nodes` after a request to `node`: whether that node responded, and which
+ * node is the leader.  If the response is a redirect, stores its target in `call->next`.
  *
- * `shows_readiness` is true if the request was GET /readyz, or if the response names a leader.
- * Unless the status is 503, `node` then counts as ready, and is not asked GET /readyz for a
- * while. */
+ * The client normally asks GET /readyz before it uses a node.  If `shows_readiness` is true, any
+ * response but a 503 counts as passing that check, and the client skips the check for a while. */
 static void learn_from(struct call *call, const char *node, const struct exchange *exchange,
                        bool shows_readiness)
 {
@@ -559,15 +558,17 @@ void learn_members(struct holdfast *db, struct result *info)
     pthread_mutex_unlock(&db->lock);
 }
 
-/* Fetches the list of members from one node if a refresh is due, and ignores errors.  A handle's
- * first call never refreshes, so a program that makes one call sends one request.  Returns the
- * milliseconds spent on name lookups, by which the caller extends its deadline. */
+/* Fetches the list of members from one node if a refresh is due, and ignores errors.  Returns the
+ * milliseconds spent on DNS lookups.  The caller adds them to its deadline, so that a dead name
+ * server cannot use up the call's timeout. */
 static uint64_t refresh_members(struct holdfast *db, struct connection *connection,
                                 uint64_t deadline_ms)
 {
     static const struct request request = { .method = "GET", .target = "/cluster/info" };
     uint64_t now = monotonic_ms();
     pthread_mutex_lock(&db->lock);
+    /* `refresh_members_at_ms` is 0 until a request on `db` has succeeded.  So a program that makes
+     * only one request does not pay for a refresh. */
     bool due = !db->nodes.only_endpoints && db->refresh_members_at_ms != 0 &&
                now >= db->refresh_members_at_ms;
     if (due)

@@ -276,9 +276,9 @@ void connection_let_evhttp_read(struct connection *connection, bool allowed)
 {
     const struct evhttp_callbacks *evhttp = &connection->evhttp;
     bufferevent_data_cb read_callback = allowed ? evhttp->on_read : NULL;
-    /* Leave out evhttp's write callback, which ends whichever request is current.  With TLS,
-     * libevent defers write callbacks.  So the callback for one response could run after the next
-     * request has begun, and would end that request. */
+    /* Do not install evhttp's write callback, which ends the current request.  With TLS, libevent
+     * defers write callbacks, so the callback for one response could run late and end the next
+     * request.  The server calls that callback itself when a response has been sent. */
     bufferevent_data_cb write_callback = NULL;
     bufferevent_setcb(connection->bev, read_callback, write_callback, evhttp->on_event,
                       connection->evcon);

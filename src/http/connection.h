@@ -61,8 +61,8 @@ void connection_take_over(struct connection *connection, bufferevent_data_cb on_
 void connection_drain(struct connection *connection);
 /* Returns the number of bytes that wait in the connection's output buffer. */
 size_t connection_unsent(const struct connection *connection);
-/* Records that the connection now buffers `bytes` bytes of requests and responses, and updates the
- * server's memory budget by the difference. */
+/* Makes the connection count as `bytes` bytes against the server's memory limit, in place of its
+ * previous amount.  The caller chooses which buffered data to count. */
 void connection_set_buffered(struct connection *connection, size_t bytes);
 /* Assigns the connection to `client`.  From now on, the connection and its buffered bytes count
  * against that client's share of the server's limits. */

@@ -112,7 +112,9 @@ static bool is_worth_evicting(const struct connection *c, const struct shortage 
     struct budget *budget = needs_bytes ? c->server->byte_budget : &c->server->connection_budget;
     uint64_t victim_loses = MIN(victim->excess, victim->held / 2);
     uint64_t victim_keeps = victim->held - victim_loses;
-    /* Evicting `c` is fair if its client holds at least as much as the victim will have left. */
+    /* Spread the evictions over all clients that hold about as much as the largest one, `victim`.
+     * For example, if `victim` must go from 100 connections down to 90, then any client with 90 or
+     * more may lose connections too. */
     return budget_held(budget, c->client) >= victim_keeps;
 }
 
@@ -201,13 +203,14 @@ static bool evict_flood(struct http_server *server, struct shortage shortage)
 {
     if ((shortage.victim.client & CLIENT_AUTHENTICATED_BIT) || shortage.victim.held < FLOOD_MIN)
         return false;
-    /* Anonymous clients get only the connections that authenticated clients leave over, which may
-     * be just 1/8 of the limit.  One address can easily take all of those.  With no authenticated
-     * client, anonymous clients have the whole limit, so there is no need to hurry. */
+    /* If no client is authenticated, anonymous connections may use all of `connections_max`.  A
+     * flood is then less urgent, and is left to the normal eviction of idle connections.  Otherwise
+     * they may get as little as 1/8 of `connections_max`.  One address can easily open that many
+     * and lock out all new clients, because every connection starts as anonymous. */
     if (!has_authenticated_client(server))
         return false;
-    /* Close at most half of the address's connections.  evict() begins with the oldest, so it
-     * spares the newest, which may be about to present a token. */
+    /* The flooding IP address has `victim.held` connections.  Close at most the older half of them,
+     * because a new connection may be about to authenticate. */
     shortage.n = (uint32_t)MIN(shortage.n, shortage.victim.held / 2);
     return evict(server, shortage, TRANSFERRING);
 }
@@ -280,15 +283,15 @@ void evict_to_memory_limit(struct http_server *server)
 /* Returns true if a period of QUIET_MS has just ended with few requests, but at least one.  That is
  * a good time to give free memory back to the system, because a quiet server will not need it
  * soon. */
-static bool was_quiet(struct http_server *server)
+static bool had_light_traffic(struct http_server *server)
 {
     uint64_t requests = server->stats.requests - server->period_requests;
     if (server->now_ms - server->period_ms < QUIET_MS)
         return false;
     server->period_ms = server->now_ms;
     server->period_requests = server->stats.requests;
-    /* With no requests at all, there is no newly freed memory to give back.  A single request is
-     * enough, because a delete of many keys can free a lot. */
+    /* Skip a period without requests: it has freed no memory, so trimming the heap would gain
+     * nothing.  Even one request can free a lot, for example by deleting many keys. */
     bool may_have_freed_memory = requests > 0;
     return may_have_freed_memory && requests < QUIET_REQUESTS;
 }
@@ -306,7 +309,7 @@ void evict_trim(struct http_server *server)
         server->buffered_peak = used;
     bool after_burst =
         server->buffered_peak >= TRIM_BYTES && used <= server->buffered_peak / TRIM_RATIO;
-    if (!after_burst && !was_quiet(server))
+    if (!after_burst && !had_light_traffic(server))
         return;
     server->buffered_peak = used;
     memory_trim();

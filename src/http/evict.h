@@ -12,9 +12,8 @@ void evict_for_connections(struct http_server *server);
  * idle connections if necessary.  Returns false if there is still no room. */
 bool evict_for_bytes(struct connection *connection, size_t bytes);
 /* Brings the buffered bytes back within the memory limit, by closing connections of the clients
- * that use the most.  The total can exceed the limit, because clients that use little memory are
- * still served at the limit (budget.h).  This may free any connection, so call it directly from the
- * event loop. */
+ * that use the most.  (budget.h lets the total exceed the limit for a short time.)  This may free
+ * any connection, so call it directly from the event loop. */
 void evict_to_memory_limit(struct http_server *server);
 /* Returns free heap memory to the system after a burst of large requests, or after a quiet period.
  * Call it at each timer tick. */

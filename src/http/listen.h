@@ -11,8 +11,8 @@ enum { ADDRESS_SOCKETS_MAX = 8 };
 struct listeners {
     int fds[ADDRESS_SOCKETS_MAX]; /* The sockets are listening, non-blocking and close-on-exec. */
     unsigned n;
-    /* The port of the last address in the list.  If that address asked for port 0, this is the
-     * kernel's choice. */
+    /* The port of the last host:port that was passed to address_listen.  If that port was given as
+     * 0, this is the port that the kernel chose. */
     uint16_t port;
 };
 

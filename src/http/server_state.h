@@ -76,16 +76,17 @@ struct connection {
      * (stranger_queue.h). */
     bool is_stranger;
     struct stranger stranger;
-    /* The number of socket reads while the connection was untrusted, capped at
-     * STRANGER_GRACE_READS.  Until the cap is reached, waiting in the queue for a read does not
-     * count as idle time. */
+    /* The number of turns that this connection has had in the queue `server->strangers`, capped at
+     * STRANGER_GRACE_READS.  Each turn is one read of the socket.  Below the cap, waiting for a
+     * turn does not count as idle time, and so cannot get the connection evicted. */
     unsigned stranger_reads;
     /* The time at which this connection last joined the queue `server->strangers`, where
      * connections that are not yet trusted wait for their turn to be read. */
     uint64_t queued_ms;
-    /* The time from which eviction measures an untrusted connection's idle time.  It starts as the
-     * time of the accept.  It is moved forward to leave out waits in `server->strangers`, which are
-     * not the client's fault (see STRANGER_GRACE_READS). */
+    /* While `is_stranger`, eviction takes the connection's idle time to be `now -
+     * stranger_since_ms`.  The value starts as the time of the accept.  Each of the first
+     * STRANGER_GRACE_READS waits in the queue moves it later by the length of that wait, which is
+     * not the client's fault. */
     uint64_t stranger_since_ms;
 
     enum phase phase;
@@ -110,9 +111,9 @@ struct connection {
     bool output_closed;
     /* In PHASE_CLOSING, true if the client has shut down its sending side.  It may still read. */
     bool input_closed;
-    /* In PHASE_WRITING, the number of unsent bytes at the previous timer tick, or with TLS the
-     * number of bytes written to the socket.  If the number changes, the client is still
-     * reading. */
+    /* In PHASE_WRITING, a byte count that is compared from one timer tick to the next.  If it
+     * changes, the client is still reading.  Without TLS, it counts the unsent bytes.  With TLS, it
+     * counts the bytes written to the socket. */
     uint64_t write_progress;
 
     struct head head; /* What the request line and the headers of the current request say. */
@@ -120,8 +121,9 @@ struct connection {
     uint64_t body_left;
     /* In PHASE_BODY, tracks how far a chunked body has been validated. */
     struct chunk_scanner chunks;
-    /* The bytes of the request body that have arrived so far, for the memory limit.  If the
-     * request's headers were large enough to count against that limit, their size is included. */
+    /* The size of the request so far: its headers, plus the body bytes that have arrived.  Headers
+     * of up to SMALL_BODY_MAX bytes count as 0.  Once this size exceeds SMALL_BODY_MAX, the request
+     * counts against the memory limit. */
     uint64_t request_size;
     /* The time at which `request_size` last crossed a multiple of SMALL_BODY_MAX.  While a body
      * arrives, only such a crossing resets the connection's idle time.  So a client cannot appear
@@ -206,9 +208,10 @@ struct http_server {
      * buffer.  Those buffers are outside the memory limit, so h2.c caps their number. */
     unsigned n_large_outputs;
     struct budget connection_budget, default_byte_budget, *byte_budget;
-    /* The time at which the server last stopped accepting connections, or last evicted busy
-     * connections to make room.  Busy connections are not evicted until 2 * `evict_after_ms` after
-     * this time. */
+    /* The time at which the server paused accepting, usually at its connection limit.  After a
+     * pause of twice `evict_after_ms`, evict_for_connections evicts even connections that are in
+     * use.  It then sets this field to the current time, so that it does not evict more of them at
+     * once. */
     uint64_t paused_ms;
     /* The peak of the estimated memory that all connections use.  evict_trim resets it whenever it
      * returns free memory to the operating system. */
@@ -222,8 +225,9 @@ struct http_server {
 
 struct http_request {
     bool answered;
-    /* True if the handler wants to be told at once when the client disconnects, instead of only
-     * after the request has waited for config.evict_after_ms. */
+    /* True if the handler wants to be told at once when the client disconnects.  By default, the
+     * server starts to check for a disconnect only when the handler has had the request for
+     * config.evict_after_ms. */
     bool notices_hang_up;
     bool secure;                /* True if the request arrived through TLS. */
     struct http_server *server; /* Use `server` only while `connection` is not NULL. */

@@ -34,9 +34,9 @@ struct stranger {
     bool is_waiting;
 };
 
-/* The callback that serves a connection when its turn in the queue has come.  It reads the socket
- * once, and processes the bytes.  The connection's struct stranger has already left the queue, so
- * the callback may free it. */
+/* The callback that serves a *stranger*, a connection that is not trusted yet, when its turn has
+ * come.  The callback reads the socket once, and processes the bytes.  It may free the connection,
+ * which has already left the queue. */
 typedef void stranger_step_fn(void *owner);
 
 struct stranger_queue {

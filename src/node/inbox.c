@@ -7,10 +7,9 @@
  * If a frame is damaged, the rest of the body is dropped.  That is safe because Raft tolerates lost
  * messages.
  *
- * A sender with a newer release may send a frame of a type that this node does not know.  For
- * example, both nodes run the newer release, the sender queues the frame, and this node is
- * downgraded before the frame arrives.  Such a frame is skipped, and the rest of the body is still
- * handled. */
+ * A frame of an unknown type is skipped, and the rest of the body is still handled.  Such a frame
+ * can come from a sender with a newer release, which has not yet noticed that this node was
+ * downgraded. */
 
 #include "inbox.h"
 
@@ -117,16 +116,16 @@ static int convert_entries(struct node *node, const struct frame *frame, struct 
     return (int)i;
 }
 
-/* Call this when the log has no space for an append.  Cuts the append off before the first entry
- * that would extend the log with client data.  Returns false if nothing is left, and the append
- * should be dropped.
- *
- * A full log must still accept a new leader's no-op, configuration entries, and entries that
- * overwrite conflicting ones.  Otherwise its uncommitted entries could never be committed or
- * replaced, and the log would stay full. */
+/* Call this when the log has no space for the append `msg`.  Cuts `msg` off before its first entry
+ * that would extend the log with client data.  Even a full log must accept no-ops, configuration
+ * entries, and entries that overwrite conflicting ones.  Returns false if nothing is left, and
+ * `msg` should be dropped. */
 static bool trim_to_essential_entries(struct node *node, const struct record *records,
                                       struct raft_msg *msg)
 {
+    /* A full log frees space only by discarding entries that are committed or overwritten.  A new
+     * leader commits older entries by committing a no-op (§5.4.2).  If full logs refused that
+     * no-op, nothing would be committed, and they could stay full forever. */
     uint32_t n = 0;
     bool matches = raft_term_at(node->raft, msg->append.prev) == msg->append.prev_term;
     for (; matches && n < msg->append.n; n++) {

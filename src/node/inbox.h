@@ -24,8 +24,9 @@ void inbox_unreachable(void *arg, raft_id id, enum lane lane);
  * message held a forwarded request, that request was certainly not applied, so it can be
  * retried. */
 void inbox_unsent(void *arg, raft_id to, struct slice bytes);
-/* Starts to fetch a snapshot, because the leader no longer has the entries that this node needs, or
- * because those entries do not fit on this node's disk. */
+/* Starts to fetch a snapshot.  Call if the leader no longer has the entries that this node needs,
+ * or if those entries do not fit on this node's disk.  A snapshot may still fit, because it omits
+ * the keys that have since been deleted. */
 void inbox_want_snapshot(struct node *node);
 
 #endif

@@ -145,8 +145,9 @@ static inline bool modes_can_vote(const struct node *node)
     return !node->modes.abstains && !node->modes.stateless;
 }
 
-/* Returns true if the node may campaign, or may remain the leader.  If the result is false on a
- * leader, the leader steps down at once, without transferring the leadership. */
+/* Returns false if the node's data or disk forbids it to campaign, or to remain the leader.
+ * health/leadership.c checks the network links separately.  If the result is false on a leader, the
+ * leader steps down at once, without transferring the leadership. */
 static inline bool modes_is_fit_to_lead(const struct node *node)
 {
     /* The leader decides from its own data which leases have expired.  If this node's data differs

@@ -312,16 +312,16 @@ static enum err client_refusal(const struct node *node, const struct op *op)
 static void authorize(struct node *node, struct op *op, bool catching_up)
 {
     enum access access = access_submit(node, op);
-    /* A node that is catching up after a restart may be behind what the client has already seen, so
-     * a new watch must wait.  ACCESS_RECHECK has the right effect, although no permission is in
-     * doubt: the request waits until the node has caught up, and fails if that takes too long. */
+    /* A node that is catching up after a restart may have older data than the client has already
+     * seen.  A new watch must not start from such data.  So reuse ACCESS_RECHECK for its delay: the
+     * request waits until the node has caught up, and fails if that takes too long. */
     if (access == ACCESS_GRANTED && op->type == OP_WATCH && catching_up &&
         op->read.consistency != CONSISTENCY_STALE)
         access = ACCESS_RECHECK;
-    /* A write with ?wait= could wait for a long time, only to find that it is forbidden, or that it
-     * is a retry of a write that was already applied.  Such a write should be answered at once.
-     * This node's state may be too old to show either case, so let the node catch up first
-     * (ACCESS_LATER). */
+    /* A write with ?wait= may block for a long time, and the access was granted from a state that
+     * may be out of date.  So first apply all committed entries (ACCESS_LATER).  The client then
+     * learns before the long wait if the write is forbidden after all, or is a retry of a write
+     * that was already applied. */
     if (access == ACCESS_GRANTED && op_waits_for_condition(op))
         access = ACCESS_LATER;
     if (access == ACCESS_GRANTED)
@@ -533,9 +533,9 @@ static void tick(struct node *node)
     /* Update the time up to which this node's data is known to be current.  A follower does so on
      * each heartbeat, but a leader receives no heartbeats and needs this periodic call. */
     reads_update_freshness(node);
-    /* Each node announces its addresses to the cluster in a log entry.  After a restart, this node
-     * may replay an old announcement, which puts its former addresses back into the state.  If the
-     * state no longer has the current addresses, schedule a new announcement. */
+    /* Each node announces its addresses to the cluster in a log entry.  An announcement from before
+     * a restart may be applied late, and overwrite the current addresses in the state with former
+     * ones.  If that has happened, announce the current addresses again. */
     if (node->timers->announce_ms == ALREADY_ANNOUNCED && !is_announced(node))
         node->timers->announce_ms = node->now_ms;
 }
@@ -646,9 +646,10 @@ struct node_task {
  * in one iteration of the event loop.  A task that ran before its producer would not see the input
  * until the next iteration, which may not happen until another event arrives. */
 static const struct node_task TASKS[] = {
-    /* Any step of the Raft core may send a message.  So first start outbox.c, which sends the
-     * messages, and lost_writes.c, which signs this node's acknowledgements of entries. */
+    /* The next two tasks must start before the Raft core takes a step, because any step may send a
+     * message.  Every Raft message goes through the outbox. */
     { .start = outbox_start },
+    /* Sends a signed receipt with each acknowledgement of entries (lost_writes.c). */
     { .start = lost_start },
 
     /* Measure the latencies before Raft runs, because Raft derives its timeouts from them. */
@@ -745,8 +746,8 @@ static const struct node_task TASKS[] = {
       .runs_on_witness = true },
     /* Confirm all reads of this iteration with one round of heartbeats. */
     { .start = reads_start, .run = reads_run },
-    /* If this node is a leader that is shutting down, `stop` hands over the leadership.  It follows
-     * writes_run, because the leader must first propose its last writes. */
+    /* A leader that is shutting down hands over the leadership in `stop`.  Keep this task below
+     * writes_run, so that the leader proposes its last writes first. */
     { .run = stop, .deadline = stop_deadline, .runs_on_witness = true },
 
     /* apply_flush comes after the tasks above, because any of them may ask for a flush of the

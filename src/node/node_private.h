@@ -71,9 +71,10 @@ struct node {
      * work is about 50 ns of processor time.  node_run sets the budget before it calls the task,
      * and the task subtracts what it uses. */
     uint64_t work;
-    /* The processor time that this iteration has spent on finding past revisions for reads, in the
-     * units of `work`.  Queued reads are not counted, because they have a budget of their own.
-     * queries.c limits the total to PAST_LOOKUPS_WORK_MAX. */
+    /* The processor time that this iteration has spent on lookups such as "which revision was
+     * current at 12:00?", in the units of `work`.  At PAST_LOOKUPS_WORK_MAX, queries.c allows no
+     * more lookups in this iteration.  A lookup whose caller passes a work budget is charged to
+     * that budget instead, and is exempt from the limit. */
     uint64_t past_lookups_work;
     /* The total work that the tasks have counted since the node started, in the units of `work`.
      * tests/node/work compares it with the measured processor time. */
@@ -152,8 +153,10 @@ struct node {
     /* The bits of `symptoms` that have stayed set for at least --degraded-after.  A bit is cleared
      * here only after its symptom has been absent for several checks in a row. */
     uint8_t degraded;
-    /* The node reports no better health than this.  After a disk fault, the cap keeps the node from
-     * regaining the leadership until its disk has proved reliable.  Set by probation.c. */
+    /* A cap on the health that this node reports to its peers.  A leader hands over to a healthy
+     * voter with a higher --leader-priority.  If this node is such a voter and has had a disk
+     * fault, probation.c sets the cap to "disk full" or "slow" until the disk has proved reliable.
+     * That keeps the node from becoming leader too soon. */
     enum health best_reportable_health;
     /* The wall-clock time up to which a continuous backup has all writes, or 0 if no such backup is
      * known.  Set by backup_lag.c. */

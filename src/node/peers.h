@@ -86,9 +86,9 @@ struct peer {
         uint64_t digest;
         bool notified; /* True if the peer was sent the result of the comparison. */
         bool logged;   /* True once this node has logged that the peer's data differs. */
-        /* Used on a follower whose digest, according to the leader, differs from the majority's.
-         * The follower asks the other members to verify that.  True if this peer has reported the
-         * digest that the leader says is correct. */
+        /* True if this peer has confirmed the digest that the leader announced.  Used only if this
+         * node's own digest differs from the announced one.  If a majority of the voters (not
+         * counting witnesses) confirms it, this node concludes that its own data is wrong. */
         bool confirms;
     } digest;
 
@@ -107,9 +107,10 @@ struct peer {
     struct member_report report;
     uint64_t report_ms; /* When `report` arrived. */
     uint64_t report_valid_until_ms;
-    /* The term in which the peer is to lead because an operator chose it as this node's successor,
-     * or 0.  This node sends the term to the peer in status reports.  During that term, the peer
-     * does not hand the leadership on to a voter with a higher --leader-priority. */
+    /* If an operator has told this node to hand the leadership to the peer, the term that the
+     * peer's election will begin.  Otherwise 0.  Status reports carry the value to the peer.  The
+     * peer then knows that the operator chose it, and in that term does not hand over to a voter
+     * with a higher --leader-priority. */
     raft_term chosen_leader_term;
 
     /* This node's measurements of the peer, such as the round-trip time.  They come from the peer's
@@ -142,9 +143,10 @@ struct peer {
         bool keeps_up;
         enum health verdict; /* The peer's health at the last check. */
         uint64_t verdict_ms; /* When `verdict` last changed. */
-        /* For how long `verdict` has been HEALTH_DOWN, as of `checked_ms`.  Any message from the
-         * peer restarts the count. */
-        uint64_t down_ms, checked_ms;
+        /* How long the peer has been down: `verdict` was HEALTH_DOWN, and no member heard from the
+         * peer.  Time in which this leader was stalled or cut off does not count. */
+        uint64_t down_ms;
+        uint64_t checked_ms; /* When `down_ms` was last updated. */
     } health;
 };
 
@@ -192,8 +194,8 @@ void peers_greet_all(struct node *node);
 /* Records the id of a request from the peer.  Returns true if that request has arrived before, in
  * which case it must not be carried out again. */
 bool peers_is_duplicate(struct peer *peer, uint64_t request);
-/* Returns true at most once in ten seconds for each peer, to limit the rate of logged errors.  Pass
- * NULL for a node that is not in `node->peers`. */
+/* Returns true at most once in ten seconds for each peer, to limit the rate of logged errors.
+ * `peer` is NULL for a sender that is not in `node->peers`.  All such senders share one limit. */
 bool peers_may_log(struct node *node, struct peer *peer);
 
 /* Returns the highest cluster version (see cluster_version.h) supported by the Holdfast release

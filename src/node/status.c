@@ -77,7 +77,8 @@ static void note_witness_refusal(const struct node *node, raft_index mark, struc
     for (const struct node_member *at = members; at < members + n; at++) {
         if (!at->voter || at->witness || at->id == out->id)
             continue;
-        /* A stopping member is never chosen as a successor, but can still win an election. */
+        /* `enum health` is ordered from best to worst.  Even a member that is shutting down counts
+         * as available, because it can still win an election. */
         bool is_available = health_of(node, at->id) <= HEALTH_STOPPING;
         if (is_available)
             continue;

@@ -78,7 +78,8 @@ bool claim_proves_copy(const struct claim *claim, const unsigned char key[DIRECT
            claim->signature == signature_of(claim, key);
 }
 
-/* `a` and `b` describe two processes that run with the same member id.  Only one may go on. */
+/* Of two processes that run with the same member id, one must stop.  Returns true if process `a`
+ * keeps running and process `b` stops. */
 bool claim_outranks(const struct claim *a, const struct claim *b)
 {
     /* Prefer a process that has already taken part in the cluster to a newly started duplicate.

@@ -16,8 +16,8 @@
 #include <holdfast/raft.h>
 #include <holdfast/slice.h>
 
-/* A signed statement by which a process says that it is running, and how far it has got.  It is
- * addressed to a rival: a second process that runs as the same member. */
+/* A signed statement by which a process says that it is running, and reports its Raft term and
+ * commit index.  It is addressed to a rival: a second process that runs as the same member. */
 struct claim {
     /* The random id of the signing process, or 0 if the claim is empty. */
     uint64_t process;

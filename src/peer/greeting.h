@@ -19,9 +19,9 @@ enum { GREETING_HEADERS_MAX = ADDRESS_MAX + 2 * CLAIM_TEXT_SIZE + 384 };
 /* Writes to `out` the header lines of the request that opens a connection to a peer.  `extra` holds
  * additional lines, or is "".
  *
- * `rival` is normally zeroed, and is then not sent.  If a second process runs with the peer's
- * member id, `rival` is that process's signed statement (claim.h).  The peer needs the statement to
- * decide which of the two must stop. */
+ * `rival` is normally zeroed, and is then not sent.  If a second process runs with the receiver's
+ * member id, `rival` is that process's signed statement about itself (claim.h).  The receiver uses
+ * it to decide which of the two processes must stop. */
 void greeting_write_headers(const struct endpoint *endpoint, const char *extra,
                             const struct claim *rival, char out[GREETING_HEADERS_MAX]);
 

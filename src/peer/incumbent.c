@@ -38,8 +38,9 @@ enum admission_verdict incumbent_judge(struct incumbent *incumbent,
     if (!is_second_process)
         return APPLICANT_ADMITTED;
     bool has_same_directory_id = applicant->incarnation == incumbent->incarnation;
-    /* This function only guards against two processes on copies of one data directory.  The caller
-     * checks separately whether a process has the wrong directory. */
+    /* This function only guards against two processes that run on copies of one data directory.  So
+     * admit a process with an unrelated directory.  The caller checks its identity next, and can
+     * still refuse it. */
     if (!has_same_directory_id)
         return APPLICANT_ADMITTED;
     if (is_gone(incumbent, now_ms, timeout_ms))
@@ -62,9 +63,11 @@ void incumbent_on_answer(struct incumbent *incumbent, const struct claim *answer
 {
     if (answer->process != incumbent->process)
         return;
-    /* A challenge names the newcomer that caused it, and the answer repeats that name. */
-    uint64_t current_newcomer = incumbent->challenge.process;
-    bool answers_latest_challenge = answer->rival == current_newcomer;
+    /* When a second process (the applicant) connects with the peer's member id, this node asks the
+     * accepted process (the incumbent) to prove that it is alive.  That request, the challenge,
+     * carries the applicant's random id.  The incumbent copies the id into `answer->rival`. */
+    uint64_t latest_applicant = incumbent->challenge.process;
+    bool answers_latest_challenge = answer->rival == latest_applicant;
     /* A late answer to an earlier challenge does not prove that its sender is still alive. */
     if (!answers_latest_challenge)
         return;

@@ -10,14 +10,13 @@
  * signed statement that names the newcomer (claim.h).
  *
  *   if the incumbent                           then the newcomer
- *   is disconnected, or silent for a timeout   replaces the incumbent
- *   still has time to answer the challenge     waits
- *   has failed to answer in time               replaces the incumbent
- *   has answered                               is refused, and is sent the incumbent's claim
+ *   still has time to answer                   waits
+ *   is disconnected, or has timed out          replaces the incumbent
+ *   has answered                               is refused for now, and gets the incumbent's claim
  *
- * A refused newcomer uses that claim to decide which of the two processes must stop
- * (claim_outranks).  If the newcomer loses, it stops.  If it wins, it sends back its own claim,
- * which stops the incumbent.
+ * In the last case both processes are alive, and they settle between themselves which one must
+ * stop.  The newcomer compares the incumbent's claim with its own state (claim_outranks).  It then
+ * either stops, or sends back its own claim, which stops the incumbent.
  *
  * This module only makes the decisions.  inbound.c and outbound_link.c own the connections. */
 #ifndef PEER_INCUMBENT_H
@@ -36,10 +35,12 @@ struct incumbent {
      * connection to this node. */
     uint64_t heard_ms;
 
-    /* The message that asks `process` to prove that it is still running.  It is sent when a
-     * newcomer connects with the same member id.  `challenge.process` is the newcomer's id, or 0 if
-     * there is no newcomer.  If the newcomer sent a signed claim (claim.h), `challenge` is a copy
-     * of it. */
+    /* The message that this node sends to the accepted process when a newcomer, a second process
+     * with the same member id, connects.  The accepted process must answer it, to prove that it is
+     * alive.  Zeroed if there is no newcomer.
+     *
+     * `challenge.process` is the newcomer's random id.  The other fields are set only if the
+     * newcomer has sent a signed statement about itself (claim.h), which is then passed on. */
     struct claim challenge;
     /* The time since which this node has been waiting for `process` to answer a challenge, and so
      * prove that it is alive.  It is 0 if this node is not waiting.  Repeating the challenge does
@@ -63,9 +64,9 @@ struct applicant {
      * number and are always admitted. */
     uint64_t process;
     raft_incarnation incarnation;
-    /* The applicant's signed statement that it, and not the incumbent, should keep running
-     * (claim.h).  This node forwards the statement to the incumbent.  Zeroed unless the applicant
-     * already knows that both run with the same member id. */
+    /* Normally zeroed.  An applicant that wants a duplicate of itself to stop sends a signed
+     * statement of its own term and commit index (claim.h).  This node relays that statement to the
+     * duplicate. */
     struct claim claim;
 };
 

@@ -384,8 +384,9 @@ static bool read_answers(void *arg, struct evbuffer *in)
     link->pings = 0;
     if (link->state == LINK_RENEWING)
         enter(link, LINK_RENEWING, link->endpoint->config.response_timeout_ms);
-    /* Respond only to the last challenge that was read.  It supersedes the earlier ones, and each
-     * response costs a signature. */
+    /* A challenge asks this process for a signed proof that it is alive (incumbent.h).  If several
+     * have arrived, answer only the newest, because the others are obsolete and signing takes
+     * time. */
     if (challenge.process != 0)
         answer_challenge(link, &challenge);
     return true;
@@ -418,7 +419,7 @@ static void on_event(struct bufferevent *bev, short what, void *arg)
         endpoint_wake(link->endpoint);
     } else {
         /* One unanswered ping is normal.  Two mean that the connection was already hanging before
-         * it closed. */
+         * it closed.  The peer may have timed out and closed it before this node's own timeout. */
         bool was_hanging = link->pings > 1;
         if (was_hanging)
             note_stall(link);
@@ -670,12 +671,13 @@ static struct http_client *post_envelope(struct link *link, unsigned key, const 
     request.headers = headers;
     request.body = slice_of(envelope, sizeof envelope);
     request.upgrade_size = upgrade[0] != '\0' ? ENVELOPE_SIZE : 0;
-    bool is_for_sending_messages = done == on_response;
-    /* Full-size TCP segments are faster, but some networks drop them.  A probe or a call-back
-     * therefore always uses small segments. */
-    request.full_segments = is_for_sending_messages && link->full_segments;
-    /* The peer is known to be up, so silence suggests that the full-size segments are being
-     * dropped.  Halve the timeout to find that out sooner. */
+    bool opens_this_link = done == on_response;
+    /* Full-size TCP segments are faster, but some networks drop them.  The speed matters on the
+     * connection that will carry this node's messages.  It is not worth the risk for a test of the
+     * peer's address, or for a connection that the peer has requested for its own messages. */
+    request.full_segments = opens_this_link && link->full_segments;
+    /* If the control connection works, the peer is up.  A missing response then suggests that the
+     * network drops full-size segments.  Halve the timeout to find that out sooner. */
     if (request.full_segments && control_link_works(link->to))
         request.response_timeout_ms /= 2;
     return http_client_start(endpoint->base, &request, done, arg);

@@ -53,8 +53,8 @@ struct link {
     /* The pending HTTP request that tests whether this node can connect to the peer again.  Such
      * probes are sent only while the link has to use a connection that the peer opened. */
     struct http_client *probe;
-    /* If this node has asked the peer to open the connection for this link, this is the random
-     * number that the peer must present when it connects.  Otherwise it is 0. */
+    /* A node that cannot connect to a peer asks the peer to connect instead.  The peer must then
+     * present this random number.  0 if no such request is pending. */
     uint64_t ticket;
     /* True if this node could not connect to the peer, and so the peer opened the connection
      * instead.  The flag is cleared once this node can connect to the peer's address. */

@@ -17,17 +17,17 @@ struct own_claim {
      * had time to report whether another process is running with the same member id
      * (start_hold.h). */
     bool may_send;
-    /* The random id of a duplicate that must stop, or 0 if none is known.  A duplicate is a process
-     * that runs on a copy of this data directory.  The peers relay the demand to stop. */
+    /* The random id of a rival process, which runs on a copy of this data directory and must stop.
+     * 0 if none is known.  This process asks its peers to tell the rival to stop. */
     uint64_t rival;
 };
 
 /* Draws the random id of this process.
  *
- * Call only after locking the data directory, which ensures that the previous process on this
- * directory has exited.  Otherwise that process could learn the id from a peer, and sign a claim
- * that names it.  This process would take that claim as proof of a running duplicate
- * (claim_proves_copy). */
+ * Call only after locking the data directory, which proves that the directory's previous process
+ * has exited.  Otherwise the old process could learn the new id from a peer, and sign a message
+ * that contains it.  Such a message counts as proof that a duplicate is running
+ * (claim_proves_copy), so the new process might stop. */
 void own_claim_init(struct own_claim *own);
 
 /* Stores in `out` a signed statement of this process's start time, term and commit index.  `rival`
@@ -36,11 +36,12 @@ void own_claim_init(struct own_claim *own);
 bool own_claim_against(const struct own_claim *own, const struct network_events *node,
                        uint64_t rival, struct claim *out);
 
-/* Handles a claim (claim.h) that `peer` has relayed.  Does nothing unless the claim proves that a
- * duplicate process is running on a copy of this data directory.
+/* Decides whether this process or a duplicate must stop.  `claim` is the duplicate's signed report
+ * of its state, which `peer` has relayed.  Does nothing unless `claim` proves that the duplicate is
+ * running on a copy of this data directory.
  *
- * If the duplicate wins (claim_outranks), calls `node->on_duplicate_wins`, which stops this node.
- * If this process wins, records the duplicate in `own->rival`. */
+ * If this process must stop, calls `node->on_duplicate_wins`.  If the duplicate must stop, records
+ * its id in `own->rival`. */
 void own_claim_on_rival(struct own_claim *own, const struct network_events *node, raft_id peer,
                         const struct claim *claim);
 

@@ -39,10 +39,13 @@ void path_on_padding_confirmed(struct path *path)
 {
     if (path->paddings_due > 0)
         path->paddings_due--;
-    /* The peer has received one message of filler bytes (padding), which normally shows that the
-     * path works.  But a firewall may pass one padding and drop the rest.  So if the path has
-     * stalled on paddings before, wait until all of them are confirmed. */
+    /* After a stall, this node tests the connection with PINGS_MAX blocks of filler bytes.
+     * Normally one confirmed block is enough.  But a firewall may pass the first block and drop the
+     * rest.  So if the test has failed before, wait until every block is confirmed. */
     bool must_wait = path->padding_test_failed && path->paddings_due > 0;
+    /* The connection had stalled (PATH_BLOCKED), but the filler bytes have now arrived in small TCP
+     * segments.  So suspect that the network drops full-size segments, and let path_check test
+     * that. */
     if (path->state == PATH_BLOCKED && !must_wait)
         path->state = PATH_SUSPECT;
 }

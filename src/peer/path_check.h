@@ -9,7 +9,9 @@
  *            filler bytes (padding) until the peer confirms their arrival.
  *   SUSPECT  Small segments have helped, so the MTU is the suspected cause.  To check, this node
  *            sends a dummy HTTP request in full-size segments, on a new connection.
- *   NARROW   The dummy request was lost.  The path is OK again once such a request gets through.
+ *   NARROW   The dummy request was lost.
+ *
+ * From SUSPECT or NARROW, the path returns to OK once a dummy request gets through.
  *
  * docs/internals/PROTOCOL.md, "Large packets", has the details. */
 #ifndef PEER_PATH_CHECK_H
@@ -39,8 +41,11 @@ struct path {
 };
 
 /* Records that the connection that carries log entries has stalled, and sets the state to
- * PATH_BLOCKED.  Pass true for `had_small_segments` if the connection was established and used
- * small TCP segments.  Such a stall suggests that packet size is not the only problem. */
+ * PATH_BLOCKED.
+ *
+ * The network may be dropping large packets, so the usual remedy is to reconnect with small TCP
+ * segments.  Pass true for `had_small_segments` if the stalled connection was established and
+ * already used that remedy. */
 void path_on_stall(struct path *path, bool had_small_segments);
 /* Records that the peer has confirmed receiving a large block of filler bytes (padding).  The
  * confirmation shows that large messages reach the peer. */

@@ -32,10 +32,10 @@ static bool awaits_first_answer(const struct peer_links *peer, uint64_t age_ms)
 static bool must_hold(const struct endpoint *endpoint, const struct peer_table *peers)
 {
     uint64_t age_ms = clock_monotonic_ms() - endpoint->started_ms;
-    /* Send nothing while a peer reports a second process with this node's id, but wait at most this
-     * long.  After a restart, the report is a false alarm: the peer has not noticed yet that the
-     * old process is dead.  The peer needs one timeout to notice, and this node one to
-     * reconnect. */
+    /* A starting node holds back its messages while a peer reports a second process with this
+     * node's id, but for at most `duplicate_wait_ms`.  After a restart, that second process may
+     * just be this node's dead predecessor.  The peer needs one timeout to notice the death, and
+     * this node needs another to reconnect. */
     uint64_t duplicate_wait_ms = 2 * (uint64_t)endpoint->config.response_timeout_ms;
     for (uint32_t i = 0; i < peers->n; i++) {
         const struct peer_links *peer = peers->at[i];

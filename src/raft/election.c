@@ -119,10 +119,12 @@ static bool up_to_date(const struct raft *r, const struct raft_msg *msg)
 static bool may_vote(const struct raft *r, raft_id candidate)
 {
     if (r->vote == candidate) {
-        /* In a new cluster's first election, do not grant the same candidate a vote twice.  It may
-         * have won this term, lost its disk, and started over from term 0.  Winning the term again
-         * would let it write different entries with the same index and term.  Later elections catch
-         * such a candidate by its short log, but this voter's log is still empty. */
+        /* In a new cluster's first election, refuse a repeated request.  The candidate may have won
+         * this term already, and then lost its disk.  As leader of the same term again, it would
+         * write different entries with the same index and term.
+         *
+         * In later elections a repeat is safe: voters have entries by then, so they refuse a
+         * candidate with an empty log. */
         return !members_bootstrapping(r);
     }
     /* Once this term's leader is known, a new vote could only disrupt the cluster. */
@@ -190,9 +192,10 @@ void on_vote(struct raft *r, const struct raft_msg *msg)
     bool granted = msg->term == r->term && may_vote(r, msg->from) && up_to_date(r, msg);
     if (granted)
         r->vote = msg->from;
-    /* Give the election time to finish.  WAIT_FOR_VOTES allows for the voters' disk writes, unlike
-     * the normal timeout (paper §5.6).  A deposed leader must wait that long even if it refused its
-     * vote.  Otherwise, with slow disks, it would campaign too early and depose the winner. */
+    /* This server has just voted, or has lost its leadership to the candidate's higher term.
+     * Postpone its own next campaign, which would depose the winner of this election.
+     * WAIT_FOR_VOTES includes the time that the voters need to write their votes to disk (paper
+     * §5.6). */
     if (granted || deposed)
         election_timer_reset(r, WAIT_FOR_VOTES);
     raft_emit(r, RAFT_TRACE_VOTE, msg->from, msg->term, granted, 0);

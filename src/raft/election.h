@@ -4,8 +4,8 @@
 
 #include <holdfast/raft.h>
 
-/* Returns true if this server is allowed to start an election.  For example, a learner or a server
- * that has lost its state is not. */
+/* Returns true if this server is allowed to start an election.  Returns false, for example, on a
+ * learner, and on any server that has lost its state. */
 bool may_campaign(const struct raft *r);
 
 /* Returns true if the election timer has expired, or if this server is the only voter and need

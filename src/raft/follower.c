@@ -104,12 +104,15 @@ void append_refuse(struct raft *r, const struct raft_msg *msg)
 static bool prev_matches(const struct raft *r, const struct raft_msg *msg)
 {
     raft_index prev = msg->append.prev;
-    /* The terms before `log.base` are forgotten, so they cannot be compared.  Committed entries
-     * need no comparison, because they match every leader's log.  But after thousands of terms
-     * without a commit, even uncommitted entries are forgotten.  Assume a mismatch then, so that no
-     * acknowledged entry is overwritten (docs/internals/RAFT.md, "The term index"). */
-    if (prev < r->log.base)
-        return r->log.base <= r->commit;
+    bool is_prev_term_forgotten = prev < r->log.base;
+    if (is_prev_term_forgotten) {
+        /* The terms before `log.base` are no longer known.  If all entries up to `log.base` are
+         * committed, they match every leader's log anyway.  If not, refuse the append: without the
+         * terms, this server cannot tell whether the append would replace entries that it has
+         * acknowledged (docs/internals/RAFT.md, "The term index"). */
+        bool are_forgotten_entries_committed = r->log.base <= r->commit;
+        return are_forgotten_entries_committed;
+    }
     return prev <= r->log.last && terms_at(&r->log, prev) == msg->append.prev_term;
 }
 

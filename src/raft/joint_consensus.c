@@ -118,17 +118,18 @@ static bool add_incarnations(const struct raft *r, struct raft_members *members)
 }
 
 /* Returns true if the configuration `new` turns a witness (a member without a log) into a full
- * member, or the reverse.  The caller refuses such a change.
- *
- * A learner that has not joined yet is exempt, because only the node itself knows whether it is a
- * witness.  Such a learner has no incarnation (the id of its data directory) on record. */
+ * member, or the reverse.  The caller refuses such a change. */
 static bool changes_witness_flag(const struct raft *r, const struct raft_members *new)
 {
     for (uint32_t i = 0; i < r->members.n; i++) {
         const struct raft_member *old = &r->members.at[i];
         uint32_t k = members_find(new, old->id);
-        if (k < new->n && old->witness != new->at[k].witness &&
-            (old->voter || incarnation_of(r, old->id) != 0))
+        if (k >= new->n || old->witness == new->at[k].witness)
+            continue;
+        /* A learner can be added to the configuration before its process has ever contacted the
+         * leader.  Until that contact, its `witness` flag is a guess, which may be corrected. */
+        bool has_made_contact = old->voter || incarnation_of(r, old->id) != 0;
+        if (has_made_contact)
             return true;
     }
     return false;

@@ -8,8 +8,9 @@
  * relies on the promise until 1450.
  *
  * To measure staleness, a follower puts a sequence number, `ping`, into its heartbeat reply, say at
- * time 2000.  The leader copies the number into the `pong` field of its next heartbeat.  The echo
- * proves that the leader read that heartbeat's commit index at time 2000 or later.
+ * time 2000.  The leader echoes the number in the `pong` field of its next heartbeat, which proves
+ * that this heartbeat was sent after 2000.  So at time 2300, the follower knows that the commit
+ * index in the heartbeat is at most 300 ms old.
  *
  * Both measurements count from when a message was sent, never from when its answer arrived, because
  * the answer may have waited in a socket while this process was paused.
@@ -51,11 +52,13 @@ void lease_on_heartbeat_sent(struct raft *r, uint32_t slot, raft_msec confirmed,
         p->timed_round = r->round;
         p->timed_sent_at = r->now;
     }
-    /* Tell the follower how fresh this heartbeat's commit index is.  The index is sure to be up to
-     * date only as of `confirmed`, when a majority last acknowledged this leader.
+    /* Tell the follower how old the heartbeat's commit index may be, so that it can judge how stale
+     * its reads are.  The index was current at the time `confirmed`, when a majority last followed
+     * this leader.
      *
-     * The servers share no clock.  So express `confirmed` relative to a message that both know: the
-     * follower's heartbeat reply with the sequence number `p->ping`. */
+     * The servers share no clock, so the heartbeat says: "my commit index was current `behind` ms
+     * before I received your reply number `pong`".  The follower subtracts `behind` from the time
+     * at which it sent that reply. */
     raft_msec behind = confirmed < p->ping_received ? p->ping_received - confirmed : 0;
     if (p->ping == 0 || confirmed == 0 || behind > UINT32_MAX)
         return;
@@ -98,18 +101,23 @@ raft_msec raft_lease(const struct raft *r)
 
 /* ---- On a follower */
 
-/* Records the heartbeat's commit index, and the time as of which that index is known to be up to
- * date.  Call only if `heartbeat` echoes `r->ping`, the sequence number that this follower has put
- * into its heartbeat replies since the time `r->ping_sent`. */
+/* Records how up to date this follower is: at the time `r->fresh_as_of`, the cluster had committed
+ * nothing beyond the index `r->fresh_commit`.
+ *
+ * The follower numbers its heartbeat replies, and the leader echoes the number in later heartbeats.
+ * Call only if `heartbeat` echoes the latest number, `r->ping`. */
 static void on_pong(struct raft *r, const struct raft_msg *heartbeat)
 {
-    /* The leader vouches for its commit index as of `behind_ms` before it received `r->ping`.  This
-     * follower knows only when it sent that number.  That time is earlier, so using it errs on the
-     * safe side: the index looks older than it is. */
     raft_msec behind = heartbeat->heartbeat.behind_ms;
-    if (behind > r->ping_sent || r->ping_sent - behind < r->fresh_as_of)
+    if (behind > r->ping_sent)
         return;
-    r->fresh_as_of = r->ping_sent - behind;
+    /* The leader's commit index was current `behind` ms before this follower's reply reached the
+     * leader.  The follower knows only when it sent the reply (`ping_sent`).  Using that earlier
+     * time is safe: it makes the commit index look older than it is, never fresher. */
+    raft_msec fresh_as_of = r->ping_sent - behind;
+    if (fresh_as_of < r->fresh_as_of)
+        return;
+    r->fresh_as_of = fresh_as_of;
     r->fresh_commit = heartbeat->heartbeat.commit;
 }
 
@@ -123,11 +131,11 @@ void lease_promise(struct raft *r, const struct raft_msg *heartbeat, struct raft
     bool is_ping_echoed = pong == r->ping;
     if (is_ping_echoed)
         on_pong(r, heartbeat);
-    /* To measure staleness, this follower puts a sequence number (`ping`) into its replies, and the
-     * leader echoes the last number that it has received (`pong`).  While the echo is an older
-     * number, keep sending the current one, or the echo might never catch up. */
-    bool echoes_older_ping = pong != 0 && !is_ping_echoed;
-    if (!echoes_older_ping) {
+    bool is_leader_echoing = pong != 0;
+    /* Each reply carries a sequence number (`ping`), which the leader echoes in its heartbeats
+     * (`pong`).  While the leader is still echoing an older number, keep the current one.
+     * Otherwise, on a slow network, every echo would be out of date when it arrives. */
+    if (is_ping_echoed || !is_leader_echoing) {
         r->ping++;
         r->ping_sent = r->now;
     }

@@ -194,9 +194,10 @@ static void assign_slots(struct raft *r, const struct raft_members *before)
     for (uint32_t i = 0; i < n; i++) {
         uint32_t slot = raft_slot(r, id[i]);
         bool is_removed = slot == r->n_slots;
-        /* The leader keeps sending the log to a removed server, so that the server learns of its
-         * removal.  The exception is a witness, a voter without a log, which must never be sent
-         * entries. */
+        /* The leader keeps a slot for a removed server and goes on sending it the log, so that the
+         * server learns of its removal.  A removed witness (a voter without a log) loses its slot
+         * at once, because it must never be sent entries.  If it kept the slot, it would get
+         * entries, because slot_is_witness recognizes only current members. */
         bool was_witness = i < before->n && before->at[i].witness;
         if (is_removed && i != self && !was_witness && r->role == RAFT_LEADER)
             add_departed(r, id[i], departed[i].index > 0 ? departed[i].index : r->members_index);
@@ -367,10 +368,10 @@ void members_install(struct raft *r, raft_index last, const struct raft_members 
     struct raft_config_at base = { .index = last, .members = *members };
     uint32_t n_kept = r->n_configs - n_replaced;
     if (n_replaced == 0) {
-        /* Every stored configuration is newer than the snapshot.  That happens only after `configs`
-         * has overflowed, so there may be no free element for `base`.  Overwrite the oldest
-         * configuration.  It is not needed again, because a log truncation can erase only the
-         * newest one. */
+        /* Even `configs[0]` is newer than the snapshot, because older configurations were dropped
+         * when the array was full.  Overwrite `configs[0]` anyway, to make room for `base`.  An old
+         * configuration is needed only if a log truncation erases all later ones.  That cannot
+         * happen here: a truncation can erase only the newest, since all others are committed. */
         ASSERT(n_kept > 0);
         n_replaced = 1;
         n_kept--;

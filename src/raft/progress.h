@@ -35,8 +35,9 @@ struct progress {
     /* True while the leader waits for the reply to a probing append or a snapshot offer.  Meanwhile
      * the leader sends no further probe or offer. */
     bool probe_sent;
-    /* True if the last probing append had no entries.  A successful reply then ends the probing,
-     * even if the reply does not raise `match`. */
+    /* True if the last probing append had no entries.  Normally only a reply that raises `match`
+     * ends the probing, because any other reply may belong to an older append.  After an empty
+     * probe, a reply that just repeats `match` is accepted too. */
     bool probe_empty;
     /* True if appends sent to this member have gone unanswered for a whole heartbeat interval.  The
      * flag is updated once per interval, and can be true only in the state PROGRESS_REPLICATE. */

@@ -91,8 +91,9 @@ struct raft {
      * `term`. */
     struct raft_terms log;
 
-    /* The highest term that this server adopts on the word of a single peer.  Without a limit, a
-     * faulty peer could send the largest possible term, and no election could follow. */
+    /* The highest term that this server adopts from a message, unless two members both report a
+     * higher one.  Without a limit, one faulty peer could send the largest possible term, and no
+     * election could follow. */
     raft_term term_limit;
     raft_msec term_limit_until; /* From this time on, `term_limit` may be raised again. */
     /* The last member that sent a term above `term_limit`, and the term that it sent.  Both are 0
@@ -148,8 +149,8 @@ struct raft {
      * leader has reported to it.  `saved_mark` is the last mark that was written to disk.  Neither
      * ever decreases. */
     struct raft_position mark, saved_mark;
-    /* A witness raises `mark` to the commit index in each heartbeat.  To avoid a disk write per
-     * heartbeat, it does not save such a raise before this time. */
+    /* The earliest time at which a heartbeat makes a witness save `mark` again.  Every heartbeat
+     * can raise `mark`, and a disk write for each would be too costly. */
     raft_msec next_mark_save_at;
 
     /* During an election, whether each server has granted this server its pre-vote or its vote, as
@@ -162,8 +163,9 @@ struct raft {
      * first election, or 0.  The winner marks that voter as a witness in the first
      * configuration. */
     raft_id granted_witness;
-    /* If this server becomes the first leader of a new cluster, it raises the cluster version to at
-     * least this value.  A copy of raft_event.first_version from the current event. */
+    /* The feature version (cluster_version.h) with which a new cluster is to start.  The cluster's
+     * first leader raises the version in the first configuration to at least this value.  The
+     * core's caller supplies the value with every event (raft_event.first_version). */
     uint16_t first_version;
 
     /* The leader's view of each server's log.  In the leader's own slot, `match` is the last entry
@@ -187,8 +189,8 @@ struct raft {
         /* The voters with a log catch up in rounds, as in thesis 4.2.1.  The current round ends
          * when `stored` reaches this index. */
         raft_index round_index;
-        /* How many entries the voters were behind when the round began.  The leader compares rounds
-         * to see whether the backlog shrinks. */
+        /* `round_index` minus `stored` at the start of the round: the number of entries to catch up
+         * on.  The leader compares this size between rounds, to see whether the backlog shrinks. */
         raft_index round_size;
         /* `round_since` is when the leader began to wait for `stored` to reach `round_index`.
          * `progress_at` is when `stored` last grew during that wait, and starts at

@@ -127,9 +127,10 @@ static bool is_non_member_reply(const struct raft *r, const struct raft_msg *msg
     uint32_t slot = raft_slot(r, msg->from);
     if (slot < r->members.n || slot == r->self)
         return false;
-    /* A leader still sends the log to recently removed servers, which keep a slot for that.  So it
-     * accepts their replies if they carry its current term. */
-    return slot == r->n_slots || r->role != RAFT_LEADER || msg->term != r->term;
+    /* A leader keeps sending the log to recently removed servers, so it needs their replies. */
+    bool is_recently_removed = slot != r->n_slots;
+    bool is_reply_needed = is_recently_removed && r->role == RAFT_LEADER && msg->term == r->term;
+    return !is_reply_needed;
 }
 
 /* Returns false if no correct peer can send `msg` to this server in its current state. */

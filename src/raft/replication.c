@@ -219,20 +219,20 @@ static void on_accepted(struct raft *r, uint32_t slot, raft_index match)
 static bool match_is_compacted(const struct raft *r, const struct raft_msg *msg,
                                raft_index last_possible_match)
 {
-    if (last_possible_match < r->log.base)
-        return true;
-    /* The follower reports that the logs differ after the index `conflict`.  If that index is
-     * compacted, `last_possible_match` may be too high, because the leader can search its log only
-     * down to `log.base`. */
-    if (msg->append_reply.conflict < r->log.base)
+    /* `last_possible_match` is the leader's upper bound for the last matching index.  The refusal
+     * carries the follower's upper bound.  If either is below `log.base`, there is no match
+     * there. */
+    raft_index follower_bound = msg->append_reply.conflict;
+    if (last_possible_match < r->log.base || follower_bound < r->log.base)
         return true;
     if (last_possible_match > r->log.base)
         return false;
-    /* What remains is to compare the terms at `log.base`.  The follower has sent the term of its
-     * entry at `conflict`, which is at or after `log.base`.  Terms never decrease along a log, so
-     * that term is an upper bound for the follower's term at `log.base`. */
+    /* Only `log.base` itself can still match.  The follower's term there is not known, but is at
+     * most `conflict_term`, the highest term in its log up to `follower_bound`.  If even that term
+     * is below the leader's `base_term`, the entries differ.  Otherwise they may still match. */
     raft_term follower_term_max = msg->append_reply.conflict_term;
-    return follower_term_max < r->log.base_term;
+    bool must_differ_at_base = follower_term_max < r->log.base_term;
+    return must_differ_at_base;
 }
 
 /* Handles a refused append: the follower's log lacks the append's preceding entry (`prev`), or has
@@ -254,15 +254,10 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
         raft_emit(r, RAFT_TRACE_IGNORED, msg->type, msg->from, msg->term, r->term);
         return;
     }
-    /* Find `agree`, the last index at which the two logs may still match.  The follower says that
-     * they cannot match after the index `conflict`, where its entry has the term `conflict_term`.
-     * Its earlier entries cannot have a higher term, so the leader also skips back over its own
-     * entries with a higher term (the optimization in paper §5.3).
-     *
-     * The follower may have the entry `agree` only in memory so far.  So `p->match`, which counts
-     * durable entries, is not raised to `agree`. */
-    raft_index agree =
-        terms_find(&r->log, msg->append_reply.conflict, msg->append_reply.conflict_term);
+    /* Find `agree`, the last index at which the two logs may still match.  The follower's entries
+     * up to the index `match_upper_bound` all have terms of at most `conflict_term`.  So the search
+     * skips back over the leader's entries with higher terms, which cannot match (paper §5.3). */
+    raft_index agree = terms_find(&r->log, match_upper_bound, msg->append_reply.conflict_term);
     if (agree >= prev)
         agree = prev - 1;
     if (agree < p->match)
@@ -270,6 +265,8 @@ static void on_refused(struct raft *r, uint32_t slot, const struct raft_msg *msg
     if (p->state == PROGRESS_REPLICATE)
         progress_become_probe(p);
     p->probe_sent = false;
+    /* Do not raise `p->match` to `agree`.  `p->match` counts durable entries, and the follower may
+     * have the entry `agree` only in memory. */
     p->next = match_is_compacted(r, msg, agree) ? p->match + 1 : agree + 1;
     snapshot_if_needed(r, slot);
     if (p->state == PROGRESS_PROBE)

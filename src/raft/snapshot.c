@@ -75,9 +75,13 @@ void snapshot_if_needed_all(struct raft *r)
 void snapshot_offer(struct raft *r, uint32_t slot)
 {
     r->progress[slot].probe_sent = true;
-    /* After thousands of terms without a commit, the in-memory table of terms overflows, which
-     * moves `log.base` past the commit index (docs/internals/RAFT.md, "The term index").  No
-     * snapshot reaches an uncommitted entry, so there is none to offer yet. */
+    /* The snapshot must reach `log.base`, because the leader can send only the entries after it.  A
+     * snapshot contains only committed entries, so make no offer while `log.base` is uncommitted.
+     *
+     * That case is rare.  The core has room for the terms of only so many leaders, and when it runs
+     * out, it advances `log.base` as if the oldest entries were compacted.  After thousands of
+     * terms without a commit, `log.base` can thus pass the commit index (docs/internals/RAFT.md,
+     * "The term index"). */
     if (r->log.base > r->commit)
         return;
     struct raft_msg *msg = raft_message(r, RAFT_SNAPSHOT, r->slot_id[slot]);
@@ -114,14 +118,16 @@ void on_snapshot(struct raft *r, const struct raft_msg *msg)
 static bool is_installable(const struct raft *r, raft_index last, raft_term last_term)
 {
     /* A server that has lost its state accepts any snapshot from which its log can continue.  The
-     * snapshot must therefore reach `log.base`, the last compacted entry. */
+     * snapshot must therefore reach `log.base`, the last compacted entry.  `last_term` may exceed
+     * `r->term`: such a server ignores all messages, so its term may be out of date. */
     if (r->stateless)
         return last <= RAFT_NUMBER_MAX && last_term > 0 && last_term <= RAFT_NUMBER_MAX &&
                (last > r->log.base || (last == r->log.base && last_term == r->log.base_term));
     if (r->role == RAFT_LEADER)
         return false; /* A leader already has every committed entry. */
-    /* This server adopted the leader's term when the leader offered a snapshot.  So a snapshot from
-     * a higher term is not the one that was offered. */
+    /* No entry has the term 0.  Nor can the offered snapshot end in a term above `r->term`: a
+     * leader has no entries beyond its own term, and this server adopted that term with the
+     * offer. */
     if (last_term == 0 || last_term > r->term)
         return false;
     /* Installing compares `last_term` with the term of this server's own entry at `last`.  That is

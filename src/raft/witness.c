@@ -121,12 +121,14 @@ static bool has_majority_without_witness(const struct raft *r)
     return members_quorum_value(r, present) != 0;
 }
 
-/* Starts a timed round, in which the voters other than the witness must get from the log index
- * `stored` to the index `target`.  The leader times a new server's catch-up in the same way (thesis
- * 4.2.1). */
+/* Starts a catch-up round (modelled on thesis 4.2.1), which measures how long it takes until a
+ * majority, not counting the witness, has stored the log up to `target`.  Such a majority has so
+ * far stored the log up to `stored`.  If the round takes too long, decide_witness_use lets the
+ * witness count towards commits. */
 static void start_catch_up_round(struct raft *r, raft_index stored, raft_index target)
 {
     struct witness_use *use = &r->witness;
+    /* A round is steady as long as `stored` grows at least once per commit timeout. */
     use->is_steady = true;
     use->round_size = target - stored;
     use->round_index = target;
@@ -134,12 +136,12 @@ static void start_catch_up_round(struct raft *r, raft_index stored, raft_index t
     use->progress_at = r->now;
 }
 
-/* Decides whether commits need the witness (a voter without a log), and sets
- * `r->witness.is_needed`.  The need begins when the other voters are down or stalled.  It ends when
- * they have caught up (docs/internals/WITNESS.md, rule 4).
+/* Sets `r->witness.is_needed`, which says whether commits rely on the witness (a voter without a
+ * log).  It becomes true when too few voters with a log respond in time to form a majority, and
+ * false when they have caught up (docs/internals/WITNESS.md, rule 4).
  *
- * `stored` is the highest index that a majority has on disk.  `committable` is the highest index
- * that would have a majority if the witness acknowledged it too. */
+ * `stored` is the highest index that has a majority without the witness.  `committable` is the
+ * highest index that would have a majority with the witness. */
 static void decide_witness_use(struct raft *r, raft_index stored, raft_index committable)
 {
     struct witness_use *use = &r->witness;
@@ -158,10 +160,12 @@ static void decide_witness_use(struct raft *r, raft_index stored, raft_index com
             use->is_needed = true;
     } else if (is_round_finished) {
         raft_index lag = committable - stored;
-        /* The other voters may work steadily, yet never catch up, because new writes arrive too
-         * fast.  Committing without the witness then slows the writes down to their pace. */
+        /* As long as the witness counts towards commits, they do not wait for a slow voter.  Under
+         * heavy load, that voter may work steadily and still never reduce its lag.  If so, stop
+         * counting the witness.  Commits then wait for the slow voter, which throttles the
+         * clients. */
         bool is_outpaced = use->is_steady && lag >= use->round_size;
-        bool is_fast_enough = !is_late; /* The round took less than `timeout`. */
+        bool is_fast_enough = !is_late;
         if (is_fast_enough || is_outpaced)
             use->is_needed = false;
         start_catch_up_round(r, stored, committable);
@@ -178,21 +182,24 @@ void witness_send_mark(struct raft *r, uint32_t slot)
 }
 
 /* Returns the "mark", the log index that the witness is to save and acknowledge, or 0 for none.
- * The witness will then vote only for candidates whose log reaches that index.  `committable` is
- * the highest index that the witness's acknowledgement would commit. */
+ * The witness will then vote only for candidates whose log reaches that index.
+ *
+ * `committable` is the highest index that would have a majority if the witness acknowledged it.
+ * The other voters of that majority already have the entry on disk. */
 static raft_index choose_mark(const struct raft *r, raft_index committable)
 {
-    /* Go no further than `committable`.  Later entries may be on no disk yet.  If a crash erased
-     * the marked entry everywhere, the witness would refuse every candidate
-     * (docs/internals/WITNESS.md, rule 3). */
-    if (r->witness.is_needed)
+    if (r->witness.is_needed) {
+        /* The mark must not exceed `committable`, because later entries may exist only in memory.
+         * If a crash erased them everywhere, no candidate's log would reach the mark, and the
+         * witness could never vote again (docs/internals/WITNESS.md, rule 3). */
         return committable;
-    /* Commits do not need the witness now, but an occasional write shows that its disk still works.
-     * So have it save the index of each no-op or configuration entry.  Wait until that entry is
-     * committed: every future leader then has it, so the mark shuts out no valid candidate. */
-    if (r->last_noop_or_config <= r->commit)
-        return r->last_noop_or_config;
-    return 0;
+    }
+    /* Commits do not need the witness now, but an occasional mark tests that its disk still works.
+     * No-op and configuration entries are rare, so use the index of the latest one as the mark. */
+    raft_index test_index = r->last_noop_or_config;
+    /* The witness will refuse to vote for candidates that lack this entry, so wait until the entry
+     * is committed.  From then on, Raft rules out those candidates anyway. */
+    return test_index <= r->commit ? test_index : 0;
 }
 
 /* Sends each witness (a voter without a log) its next "mark": a log index that the witness saves to

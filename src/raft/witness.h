@@ -19,10 +19,11 @@ void witness_on_heartbeat(struct raft *r, const struct raft_msg *msg);
  * votes only for candidates whose log reaches the mark. */
 void witness_save_if_due(struct raft *r);
 
-/* Call on a witness before it answers a vote request.  The witness refuses a candidate whose log
- * ends before the position `r->mark`.  The copy of that position on disk may be older.  If the
- * older copy would let the candidate pass, this function saves `r->mark`, so that a restart cannot
- * turn the refusal into a vote. */
+/* Call on a witness before it answers a vote request.  Saves `r->mark` to disk if a restart could
+ * otherwise turn a refusal into a vote.
+ *
+ * For example, `r->mark` is at index 9, but only 5 is on disk.  The witness refuses a candidate
+ * whose log ends at 7, but after a restart it would vote for that candidate. */
 void witness_on_vote(struct raft *r, const struct raft_msg *msg);
 
 /* Call on a leader after each event.  Decides whether a witness (a voter that stores no log) must

@@ -285,9 +285,9 @@ static void log_first_start(struct cluster_log *log, const struct node_status *s
     count_voters(log, status, &count);
     if (count.seen == count.needed || count.lowest_addr[0] == '\0')
         return;
-    /* The operator is told to restart one node as a cluster of one: the running node with the
-     * lowest address.  While that node is down for its restart, another running node has the lowest
-     * address.  Do not advise restarting that node too. */
+    /* The advice is to start a cluster from the running node whose address sorts first, say A.
+     * While the operator restarts A, another node B sorts first.  Advising a start from B as well
+     * would create two clusters.  So advise again only if the new address sorts before A's. */
     bool has_advised = log->advised_addr[0] != '\0';
     if (has_advised && strcmp(count.lowest_addr, log->advised_addr) >= 0)
         return;

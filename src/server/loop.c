@@ -76,11 +76,12 @@ static uint64_t to_libevent_clock(uint64_t ms)
 /* Returns the time by which the timer must call node_run, on the node's clock. */
 static uint64_t next_run_deadline(const struct loop *loop, uint64_t now)
 {
-    /* The event `iteration_end` will run the node, so the timer is only a fallback.  Delay the
-     * timer a little.  Timers have priority over client sockets, so without a delay a node that
-     * keeps asking to run would starve the clients. */
-    if (loop->run_requested)
+    if (loop->run_requested) {
+        /* The node has new work, which the low-priority event `iteration_end` normally runs.  The
+         * timer is a fallback in case busy peer sockets keep that event waiting.  It must not fire
+         * at once: timers have priority over client sockets, and would starve them. */
         return now + ITERATION_END_WITHIN_MS;
+    }
     uint64_t deadline = node_deadline(loop->node);
     return deadline < now ? now : deadline;
 }
@@ -90,6 +91,9 @@ static void arm_timer(struct loop *loop)
 {
     uint64_t now = clock_boot_ms();
     uint64_t deadline = next_run_deadline(loop, now);
+    /* The timer and `armed_ms` use libevent's clock, which stops while the machine is suspended.
+     * The node's clock runs on, so a suspend makes an armed timer late.  Convert the deadline to
+     * libevent's clock, so that the comparison below notices that. */
     uint64_t due = to_libevent_clock(deadline);
     /* Leave a timer alone that will fire too early: on_timer then arms it again.  That is cheaper
      * than moving the timer each time that the node postpones its deadline. */
@@ -109,8 +113,8 @@ static void run(struct loop *loop)
     /* libevent schedules timers from a cached time.  After a long node_run that time is old, and
      * the timer would fire early. */
     event_base_update_cache_time(loop->base);
-    /* A fallback timer ensures that a requested node_run happens, and it just has.  Treat the timer
-     * as unarmed, so that arm_timer can postpone it. */
+    /* If the timer was armed only to make sure of the node_run above, it is no longer needed.  Mark
+     * it as not armed, because arm_timer never postpones an armed timer. */
     if (loop->timer_is_fallback)
         loop->armed_ms = TIMER_NOT_ARMED;
     arm_timer(loop);

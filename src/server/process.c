@@ -558,7 +558,9 @@ static int open_admission(struct process *process)
     return admission_open(&config, &process->admission, why) ? EXIT_STATUS_OK : refuse_start(why);
 }
 
-/* Makes a donor give up its restored copy, for the reason `why`. */
+/* A node started with --donor serves a restored backup to nodes that have lost their disks
+ * (donor.h).  Call this function if that backup may be outdated, for the reason `why`.  The donor
+ * then stops, moves its data directory aside, and restarts. */
 static void withdraw_copy(struct process *process, const char *why)
 {
     if (process->stop_deadline_ms != 0)

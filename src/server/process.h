@@ -37,8 +37,9 @@ enum after_stop {
      * and it has now left the cluster.  Delete the data directory, restart, and stand by until a
      * backup is needed again (bootstrap/donor.h). */
     AFTER_STOP_STAND_BY,
-    /* The node was a donor whose copy may be outdated.  Move the data directory aside, and restart
-     * (donor.h). */
+    /* The node offered a restored backup to the other nodes (--donor), but that data may be
+     * outdated by now, for example because no node joined within an hour.  Move the data directory
+     * aside, and restart (bootstrap/donor.h). */
     AFTER_STOP_WITHDRAW,
     /* Wait until `holdfast recover --running` has ended, and restart (release.h). */
     AFTER_STOP_RELEASE,
@@ -107,13 +108,19 @@ struct process {
 
     /* A random number with which this process identifies itself while it has no data. */
     uint64_t nonce;
-    /* The loss of all data that this process has seen (discovery_loss_id), or 0.  A joining node
-     * sends the id with its request.  A donor serves its copy only for this loss. */
+    /* Identifies the disaster in which every node of the cluster lost its data (discovery_loss_id).
+     * 0 if this process has detected no such disaster.
+     *
+     * A node without data sends this id when it asks to join.  A node that offers a restored backup
+     * (--donor) checks that the sender means the same disaster.  A backup that was restored after
+     * an earlier disaster may be outdated. */
     uint64_t loss_id;
-    /* The monotonic time at which a donor has started on its copy.  Valid if `loss_id` is set. */
+    /* With --donor, the monotonic time at which this process began to offer a restored backup to
+     * the other nodes.  Not valid if `loss_id` is 0. */
     uint64_t donor_started_ms;
-    /* The latest monotonic time at which a donor may have admitted a node, or 0 if it has admitted
-     * none.  After a restart, that is the start of the process. */
+    /* With --donor, the monotonic time at which this node last let a join request through.  It
+     * begins as the start time of the process, because the previous process may have let one
+     * through just before.  It is reset to 0 when the node starts on a newly restored backup. */
     uint64_t donor_admitted_ms;
 
     /* The peer that has most recently refused this node's connection, or 0 if none has. */

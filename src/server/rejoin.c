@@ -107,7 +107,7 @@ static bool on_state_row(void *arg, struct slice key, struct slice text)
 /* Returns true if `identity` comes from restoring a backup as a cluster of several nodes.  The
  * nodes are restored separately and must agree on all ids, so the ids are not random.  Restoring
  * the same backup twice can therefore give two different clusters with identical ids. */
-static bool is_from_repeatable_restore(const struct identity *identity)
+static bool may_have_duplicate_ids(const struct identity *identity)
 {
     bool is_restored = identity->lineage.founded_ms != 0 && identity->recovered_at == 0;
     bool has_several_members = strchr(identity->members, ',') != NULL;
@@ -132,12 +132,19 @@ static bool is_safe_to_delete(const char *path, const struct process *process,
     /* The directory of a witness holds no writes that could be lost. */
     if (identity.witness)
         return true;
-    /* `path` may be deleted only if the cluster has run on unbroken since it removed the node that
-     * used `path`.  If the cluster has been restored, recovered or started empty in between, `path`
-     * may hold the last copy of some writes. */
-    return !is_from_repeatable_restore(&identity) &&
-           statemachine_was_removed(node_statemachine(process->node), identity.id) &&
-           old.timeline == status->timeline && old.revision <= status->revision;
+    /* A cluster that was restored from a backup may share its cluster id and member ids with
+     * another restore of that backup.  The check below could confuse the two, so keep the
+     * directory. */
+    if (may_have_duplicate_ids(&identity))
+        return false;
+    /* The cluster had all of the directory's acknowledged writes when it removed the node.  But it
+     * may have lost them since, for example by going back to a backup.  So delete the directory
+     * only if the running cluster still has the same history. */
+    bool cluster_remembers_removal =
+        statemachine_was_removed(node_statemachine(process->node), identity.id);
+    bool cluster_continues_old_history =
+        old.timeline == status->timeline && old.revision <= status->revision;
+    return cluster_remembers_removal && cluster_continues_old_history;
 }
 
 void server_sweep_old_directories(struct process *process, const struct node_status *status)

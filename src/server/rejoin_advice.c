@@ -145,20 +145,18 @@ void server_advise_joining(const struct process *process)
 
 void server_advise_on_first_start(const struct process *process, const char *first, bool restored)
 {
-    char recover[64], *before = NULL;
+    char recover[64], *preparation = NULL;
     bool is_first = strcmp(first, process->options.raft_addr) == 0;
     snprintf(recover, sizeof recover, "recover --yes --from-cluster=%016" PRIx64,
              process->config.identity.cluster);
-    /* The suggested command makes the node at `first` start a cluster alone, and makes every other
-     * node join it.
-     *
-     * A node that was restored from a backup already has data, and needs the extra step `before`.
-     * On the node at `first`, that step is `recover`, which turns the data into a cluster of one.
-     * On any other node, the step moves the data aside. */
+    /* A node that was restored from a backup already has data, which the operator must prepare
+     * before the restart.  The node that will start the cluster (`is_first`) turns its data into a
+     * cluster of one, with `recover`.  Every other node moves its data aside. */
     if (restored)
-        before = is_first ? server_tool_command(recover, process->path)
-                          : server_aside_command(process->path);
-    char *command = start_command(process, before, is_first ? "peers" : "join", first, NULL);
+        preparation = is_first ? server_tool_command(recover, process->path)
+                               : server_aside_command(process->path);
+    /* The node with the address `first` starts a cluster alone, and every other node joins it. */
+    char *command = start_command(process, preparation, is_first ? "peers" : "join", first, NULL);
     log_info("if the missing members have never run and cannot start now, stop the running nodes, "
              "and run on each the command that it logged last; only one may begin without --join",
              "command=\"%s\" later_members=\"--join=%s\"", command, first);
@@ -188,11 +186,12 @@ void server_warn_if_alone(const struct process *process)
     free(command);
 }
 
-/* Logs how to give this node a new, empty volume in Kubernetes, where nodes run with --rejoin.  The
- * node does not discard its data by itself, because that data may be the only good copy. */
+/* Logs how to give this node a new, empty volume in Kubernetes.  The node does not discard its data
+ * by itself, because that data may be the only good copy. */
 static void advise_new_volume(const struct process *process)
 {
-    if (process->options.rejoin)
+    bool is_probably_in_kubernetes = process->options.rejoin;
+    if (is_probably_in_kubernetes)
         log_error("to rejoin the cluster, restart this node on a new volume, and keep the old one",
                   "in_kubernetes=\"kubectl patch pv $(kubectl get pvc/data-%s -o "
                   "jsonpath={.spec.volumeName}) -p 'spec: {persistentVolumeReclaimPolicy: Retain}' "

@@ -1,10 +1,10 @@
 /* release.h - makes a running node close and unlock ("release") its data directory, so that
  * `holdfast recover --running` can work on the directory (directory_release.h).
  *
- * A recovery takes a node out of its cluster for good.  So the node agrees only if it has had no
- * leader for longer than an election takes.  That protects a node of a working cluster from a
- * mistaken command.  A node that is cut off from the others does agree, so the command also asks
- * the other members (src/tools/old_members.h). */
+ * A recovery takes a node out of its cluster for good, so it must not hit a working cluster by
+ * mistake.  The node therefore releases its directory only if it has had no leader for longer than
+ * an election takes.  A node that is merely cut off passes that test too.  So `holdfast recover`
+ * also asks the other members whether the cluster still works (src/tools/old_members.h). */
 #ifndef SERVER_RELEASE_H
 #define SERVER_RELEASE_H
 

@@ -7,8 +7,10 @@
 #include <stdint.h>
 
 /* The systemd_* functions send the notifications of sd_notify(3), and do nothing if NOTIFY_SOCKET
- * is not set.  A notification is lost if the socket is full.  So call systemd_ready and
- * systemd_status repeatedly while they apply: they send only what has not been delivered yet. */
+ * is not set.
+ *
+ * A notification is lost if the socket is full, so call systemd_ready and systemd_status
+ * periodically.  Neither function repeats a notification that has been delivered. */
 
 /* Reports READY=1 to systemd.  `systemctl start` blocks until this report arrives.  That keeps a
  * rolling restart from stopping the next member before this node is ready. */

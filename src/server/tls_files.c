@@ -1,8 +1,10 @@
 /* tls_files.c - loads the node's certificates and keys, and keeps them up to date.
  *
- * At the start, this file also refuses settings that would expose the data or the clients' tokens
- * to the network.  While the node runs, a timer reloads the files when they change, and warns of
- * certificates that expire soon.  So certificates can be renewed without a restart. */
+ * A timer reloads certificates and keys that have changed on disk, so they can be renewed without a
+ * restart.  The timer also warns of certificates that expire soon.
+ *
+ * The checks in this file stop a node from starting with settings that would expose the data or the
+ * clients' tokens to the network. */
 #include "tls_files.h"
 
 #include "loop.h"

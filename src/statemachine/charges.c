@@ -40,13 +40,12 @@
 #include <holdfast/statemachine.h>
 
 enum {
-    /* The result of a request with an idempotency key is stored for retries.  All such results
-     * together may take the cluster this many bytes beyond its limit on disk space.  Every member
-     * keeps pages in reserve for this (STATE_RESERVE_PAGES). */
+    /* The result of a request with an idempotency key is stored for retries, even if the cluster's
+     * disk usage is at its limit.  Storing results may push the usage this many bytes over the
+     * limit.  Every member keeps pages in reserve for this (STATE_RESERVE_PAGES). */
     RESULT_OVERDRAFT_BYTES = 512 * 1024,
-    /* The result of a request that changes keys may go further beyond the limit, up to this many
-     * bytes.  In a full store, where puts are refused, this keeps deletes working after other
-     * results have used up RESULT_OVERDRAFT_BYTES. */
+    /* The same margin for the results of deletes.  It is larger so that deletes, which free space,
+     * still work after other requests have used up RESULT_OVERDRAFT_BYTES. */
     DELETE_OVERDRAFT_BYTES = 768 * 1024,
     /* The most disk space that a member reserves for the results of future deletes.  A delete with
      * an idempotency key stores its result for retries, and must work even on a full disk.  This
@@ -57,9 +56,11 @@ enum {
      * can drain a queue even in a full store. */
     CLAIM_OVERDRAFT_BYTES = 256 * 1024,
 
-    /* While the stored results total at most this many bytes, a new result is stored without a
-     * check of the disk space.  So deletes with an idempotency key work even if the cluster is far
-     * over its limit. */
+    /* The results of requests with an idempotency key are stored for retries.  While all stored
+     * results together fit into this many bytes, disk space is not checked at all.  So a delete
+     * with such a key works even if the disk usage is far over the cluster's limit.  The limit can
+     * drop that far when a voter fails, and the remaining majority includes a voter with a full
+     * disk. */
     RESULTS_ALWAYS_STORED_BYTES = 256 * 1024,
 };
 
@@ -178,6 +179,8 @@ static uint64_t result_reserve(uint64_t keys)
  * space to store its result for retries. */
 static uint64_t delete_overdraft(const struct statemachine *sm)
 {
+    /* Use the number of keys from before this log entry was applied.  Otherwise a delete would
+     * shrink its own overdraft. */
     uint64_t keys_before_entry = sm->applied_keys;
     return DELETE_OVERDRAFT_BYTES + result_reserve(keys_before_entry);
 }
@@ -221,8 +224,9 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth)
 }
 
 /* Checks that there is space to store the current command's result, of `size` bytes, for retries.
- * The result may exceed the limit on disk space by `overdraft` bytes.  Returns ERR_IDEMPOTENCY_FULL
- * if it does not fit.  A command without an idempotency key stores no result, and always passes. */
+ * Returns ERR_IDEMPOTENCY_FULL if the cluster's disk usage would then be more than `overdraft`
+ * bytes over its limit.  The check always passes if the command has no idempotency key, or if all
+ * stored results fit into RESULTS_ALWAYS_STORED_BYTES. */
 static enum err check_result(struct statemachine *sm, size_t size, uint64_t overdraft)
 {
     if (sm->idempotency.key.size == 0 ||
@@ -239,9 +243,10 @@ enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t valu
 {
     if (!idempotency_can_store(sm, value_bytes))
         return ERR_IDEMPOTENCY_FULL;
-    /* The command has not run yet, and may be a delete, which must work even in a full store.  So
-     * allow every command the large overdraft of a delete here.  charges_end checks again with a
-     * smaller overdraft if no keys were changed. */
+    /* Deletes must work even in a full store, so their results may exceed the disk limit by a
+     * larger overdraft.  The command has not run yet and might be a delete, so allow that
+     * overdraft.  A command that changes any key keeps it.  If a transaction changes no key,
+     * charges_end checks again with the smaller RESULT_OVERDRAFT_BYTES. */
     return check_result(sm, result_size_max(ops, value_bytes), delete_overdraft(sm));
 }
 
@@ -270,6 +275,8 @@ void charges_end(struct statemachine *sm, const struct command *command, bool ch
     if (result->err == OK && command->type != COMMAND_PROGRAM) {
         sm->mvcc.charged += rows_charge(command);
     } else if (!changed_keys && check_result_without_changes(sm, result) != OK) {
+        /* Storing this result for retries would take the space that keeps deletes working in a full
+         * store.  The command has changed no key, so it can still fail with nothing to undo. */
         result->err = ERR_IDEMPOTENCY_FULL;
         result->n = 0;
     }

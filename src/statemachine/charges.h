@@ -35,11 +35,12 @@ enum err charges_check_claim(struct statemachine *sm, struct growth growth);
  * `ops` operations and `value_bytes` of returned data. */
 enum err charges_check_result(struct statemachine *sm, uint32_t ops, size_t value_bytes);
 /* Must be called after each command.  Counts the disk space of any leases, roles or tokens that the
- * command has written.
+ * command has written.  `changed_keys` says whether the command has put or deleted a key.
  *
- * May replace `result` by ERR_IDEMPOTENCY_FULL if the command has an idempotency key, and so must
- * store its result.  This happens only to a transaction or a failed command that has changed no
- * keys: the last of the disk space is kept for the results of deletes. */
+ * A command with an idempotency key stores its result for retries, which takes disk space.  Some
+ * space is reserved for such results, so that deletes work even in a full store.  A failed command,
+ * or a transaction that changed no key, must not use that reserve.  If its result does not fit
+ * otherwise, this function sets result->err to ERR_IDEMPOTENCY_FULL. */
 void charges_end(struct statemachine *sm, const struct command *command, bool changed_keys,
                  struct command_result *result);
 struct charges charges_now(const struct statemachine *sm);

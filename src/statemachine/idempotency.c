@@ -44,7 +44,7 @@ struct saved_result {
     RB_ENTRY(saved_result) by_key, by_end;
     uint64_t owner, end_ms;
     struct blob *row;
-    /* True if the result returns more than IDEMPOTENCY_SMALL_DATA_MAX bytes of data to the client.
+    /* True if the data for the client, such as values, exceeds IDEMPOTENCY_SMALL_DATA_MAX bytes.
      * Large and small results have separate memory budgets. */
     bool is_large;
     uint8_t key_size;
@@ -106,13 +106,14 @@ static struct slice clock_row(const struct saved_results *all,
     return all->has_clock ? slice_of(out, IDEMPOTENCY_CLOCK_SIZE) : NO_ROW;
 }
 
-/* Stored results expire by a replicated clock, so that all nodes drop them at the same entry.
- * Advances that clock to `now_ms`, its reading at `entry`.  To save writes, does nothing if the
- * clock was advanced in the same term less than TICK_MS ago. */
+/* Sets the stored expiry clock to `now_ms`, which the caller has computed for `entry` with
+ * expiry_clock_at.  The clock is replicated, so that all nodes drop a stored result at the same
+ * entry. */
 static void advance_expiry_clock(struct statemachine *sm, const struct record *entry,
                                  uint64_t now_ms)
 {
     struct saved_results *all = sm->saved_results;
+    /* To save writes, update the clock at most once per TICK_MS within a term. */
     if (entry->term == all->clock.term && now_ms - all->clock.elapsed_ms < TICK_MS)
         return;
     unsigned char before[IDEMPOTENCY_CLOCK_SIZE], after[IDEMPOTENCY_CLOCK_SIZE];
@@ -141,14 +142,12 @@ static struct idempotency_row row_of(const struct saved_result *saved_result)
 }
 
 /* Returns true if `result` counts against the memory budget for large results, and false if it
- * counts against the budget for small ones.
- *
- * The list of keys that a KV_REVERT returns is ignored, so a revert always counts as small.
- * Otherwise clients that pop large jobs from a queue could use up the budget, and reverts would be
- * refused. */
+ * counts against the separate budget for small results. */
 static bool is_large(const struct command_result *result)
 {
     size_t bytes = 0;
+    /* The `value` of a KV_REVERT is a list of keys.  Do not count it, so that a revert works even
+     * if other clients have used up the budget for large results. */
     for (uint32_t i = 0; i < result->n; i++)
         bytes += result->results[i].type != KV_REVERT ? result->results[i].value.size : 0;
     return bytes > IDEMPOTENCY_SMALL_DATA_MAX;
@@ -232,9 +231,10 @@ static void replay(struct statemachine *sm, struct saved_result *saved_result,
     struct idempotency_row row = row_of(saved_result);
     struct command_result first;
     bool is_same_request = row.fingerprint == command->idempotency.fingerprint;
-    /* Returning a large result takes time, so the leader must have marked the entry as expensive.
-     * If the class in `entry->cost` is too low, fail and report the class that is needed.  The
-     * leader then proposes the command again in that class. */
+    /* This entry is a retry, and must return `row.result`, the result of the first attempt.  But
+     * the leader gave the entry a cost class, which limits how much data it may return.  If the
+     * result is too large, fail and report the class that is needed.  The leader then proposes the
+     * command again in that class. */
     if (is_same_request && is_too_large_for(entry->cost, command, row.result)) {
         bool is_moderate = !is_too_large_for(MODERATELY_EXPENSIVE, command, row.result);
         result->err = ERR_OVERLOADED;

@@ -210,9 +210,10 @@ static enum err append(struct statemachine *sm, struct slice changes, uint64_t t
         if (more && next.revision == change.revision)
             continue;
         mvcc_commit(&sm->mvcc);
-        /* If the copy is not exact, etcd may have deleted a key that this store lacks.  Such a
-         * delete creates no revision here, so jump to etcd's revision.  Also compact the history,
-         * so that no watch silently misses the delete. */
+        /* If etcd's revision only deleted keys that this store does not have, the commit has
+         * created no revision.  Jump to etcd's revision then, to keep the numbers equal.  The
+         * history lacks those deletes, so compact it too: a watch then gets ERR_COMPACTED instead
+         * of silently missing them. */
         if (sm->mvcc.revision != change.revision)
             raise_revision_and_compact(sm, change.revision, time_ms);
     }
@@ -248,9 +249,9 @@ static enum err check(const struct statemachine *sm, const struct import_step *s
     if ((adds || action == IMPORT_FINISH) &&
         statemachine_count_leases(sm, &(uint64_t){ 0 }) > LEASES_MAX)
         return ERR_TOO_LARGE;
-    /* Each imported delete or put takes a new number from a finite counter (next_sub).  Refuse this
-     * log entry if the counter could run out.  The entry may both delete and put each of its
-     * IMPORT_ITEMS_MAX keys. */
+    /* Each imported delete or put uses up one sub-revision, a 32-bit number that orders the changes
+     * within a revision.  Refuse this step if the numbers could run out.  At worst, the step both
+     * deletes and puts each of its IMPORT_ITEMS_MAX keys. */
     enum { SUBS_PER_STEP_MAX = 2 * IMPORT_ITEMS_MAX };
     bool may_run_out = sm->import.subs_used + SUBS_PER_STEP_MAX >= IMPORT_SUBS_AVAILABLE;
     return may_run_out ? ERR_TOO_LARGE : OK;

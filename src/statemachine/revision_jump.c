@@ -47,12 +47,15 @@ static uint64_t revision_clock(uint64_t time_ms)
 
 uint64_t jump_target(const struct jump *jump, enum jump_fault *fault)
 {
-    /* The old cluster's revision may have been ahead of revision_clock, for example after a restore
-     * with --min-revision.  The new cluster must start equally far ahead, or it could repeat
-     * revisions that the old one has issued. */
+    /* The restored cluster continues at the revision `target`.  The old cluster may have run on
+     * after the backup, and `target` must exceed every revision that it issued.  revision_clock
+     * turns the time into a revision, and rises faster than any cluster writes, so its current
+     * value is normally high enough. */
     uint64_t clock_when_saved = revision_clock(jump->latest.time_ms);
-    uint64_t lead = saturating_sub(jump->latest.revision, clock_when_saved);
-    uint64_t target = revision_clock(jump->now_ms) + lead + 1;
+    /* The saved revision may have been ahead of revision_clock, for example after a restore with
+     * --min-revision.  If it was 500 ahead then, stay 500 ahead now. */
+    uint64_t lead_over_clock = saturating_sub(jump->latest.revision, clock_when_saved);
+    uint64_t target = revision_clock(jump->now_ms) + lead_over_clock + 1;
     bool is_behind = jump->now_ms < jump->latest.time_ms || jump->now_ms < EPOCH_MS;
     if (is_behind)
         *fault = JUMP_CLOCK_BEHIND;

@@ -98,10 +98,10 @@ static enum err get_sum(struct statemachine *sm, const char *name, uint64_t keys
     return err;
 }
 
-/* The last flush may have happened in the middle of a log entry.  The stored tables then contain
- * some of that entry's changes, which the next call of statemachine_apply_part must roll back.
- * This function loads the starting point for that rollback: the number of those changes, and the
- * key count and checksum of the tables as they are stored. */
+/* A flush can happen in the middle of applying a log entry, and then stores only some of the
+ * entry's puts and deletes.  This function loads their number, so that the next call of
+ * statemachine_apply_part can roll them back.  It also loads the key count and the checksum of the
+ * tables, both of which include those puts and deletes. */
 static enum err load_unfinished(struct statemachine *sm)
 {
     struct mvcc *mvcc = &sm->mvcc;
@@ -391,7 +391,8 @@ bool statemachine_has_unflushed(const struct statemachine *sm)
 bool statemachine_needs_flush_now(const struct statemachine *sm)
 {
     /* Tombstones in the write buffer slow down reads, and a flush removes them.  So ask for a flush
-     * once reads have spent about 50 ms on stepping over tombstones. */
+     * once reads have spent about 50 ms (a million work units) on stepping over tombstones.  The
+     * limit on what one transaction may read does not help, because it ignores tombstones. */
     enum { TOMBSTONE_SCAN_WORK_MAX = PROGRAM_READ_MAX / 10 };
     return sm->divergence_unsaved || sm->urgent ||
            sm->mvcc.tombstone_scan_work > TOMBSTONE_SCAN_WORK_MAX;

@@ -81,8 +81,9 @@ struct import_state {
     /* A checksum of all keys and their values.  To verify the import, the import tool computes the
      * same checksum from etcd. */
     uint64_t digest;
-    /* The revision at which the import last copied etcd's keys in bulk.  Watches must not read this
-     * revision: its history holds the copied keys, not the changes that etcd really made in it. */
+    /* The revision at which the import last copied etcd's keys in bulk.  A bulk copy records its
+     * own puts and deletes in this revision, and they are not the changes that etcd made there.  So
+     * watches must not read this revision. */
     uint64_t loaded_revision;
     /* An imported key keeps its revision from etcd, and needs a unique position within that
      * revision (kv_position.sub).  The next key gets IMPORT_SUB_FIRST + `subs_used`. */
@@ -141,9 +142,9 @@ struct statemachine {
      * deleted.  The flush in progress is writing `sealed_swept`.  The last completed flush wrote
      * `durable_swept`. */
     uint64_t sealed_swept, durable_swept;
-    /* Two earlier values of the counters that bound the growth of the state's file
-     * (statemachine_charges.h).  `sealed_charges` belongs to the flush in progress, and
-     * `durable_charges` to the last completed flush. */
+    /* Two earlier values of the totals of used and reserved disk space.  `sealed_charges` dates
+     * from the start of the flush in progress, and `durable_charges` from the start of the last
+     * completed flush. */
     struct charges sealed_charges, durable_charges;
     struct state_job job;
     /* This node's security settings: a bit mask of PROTECTED_BY_AUTH and PROTECTED_BY_PEER_TLS. */
@@ -189,7 +190,8 @@ struct statemachine {
     struct blob *replayed;
     struct kv_op ops[PROGRAM_OPS_MAX];
     /* Scratch space for the per-operation results of a command, for example when a retry is
-     * answered by decoding the stored result of the first attempt. */
+     * answered by decoding the stored result of the first attempt.  A running transaction keeps its
+     * results in `run` instead. */
     struct kv_result results[PROGRAM_OPS_MAX];
 };
 

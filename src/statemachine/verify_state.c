@@ -87,9 +87,9 @@ static uint64_t change_checksum(const struct check *check, struct slice key, str
                                 bool is_put)
 {
     unsigned char buf[POSITION_SIZE];
-    /* The checksums of the stored changes must add up to those of the changes that other rows link
-     * to.  But compaction may remove a delete while a later put of the key still links to it.  So
-     * leave compacted deletes out of both sums. */
+    /* The callers sum these checksums to detect missing changes.  But compaction may remove a
+     * delete that a later put still links to, and that is no damage.  So a compacted delete counts
+     * as 0, and the sum is the same with or without it. */
     bool is_compacted_delete = !is_put && at.revision <= check->sm->mvcc.horizon;
     return is_compacted_delete ? 0 : row_checksum(is_put, position_encode(at, buf), key);
 }
@@ -156,9 +156,10 @@ static enum err check_version_row(void *arg, struct slice key, struct slice row)
     return OK;
 }
 
-/* Adds the checksum of `change` to `link_balance`, and subtracts that of the key's previous change,
- * to which `change` links.  In an intact history, all these checksums cancel out.  Returns
- * ERR_CORRUPT if the version number of `change` contradicts its link. */
+/* Adds the checksum of `change` to `link_balance`, and subtracts the checksum of the key's previous
+ * change, to which `change` links.  In an intact history, exactly one link points to each change,
+ * so the balance ends at 0.  The link to a key's newest change is in TABLE_KEYS or TABLE_DELETED,
+ * and is subtracted when those tables are read. */
 static enum err check_link(struct check *check, const struct change_row *change)
 {
     unsigned char buf[VERSION_KEY_MAX];
@@ -171,17 +172,22 @@ static enum err check_link(struct check *check, const struct change_row *change)
         check->link_balance -= previous_checksum;
         if (change_row_is_indexed(change))
             check->versions_balance += checksum(0, version_key(change->key, change->at, buf));
+        /* Only the put that creates a key has version 1, and only that put replaces no value. */
         return change->replaces == (change->version != 1) ? OK : ERR_CORRUPT;
     }
-    /* `change` is in the compacted part of the history.  Its link does not count if it leads to no
-     * put, or to a put that compaction has certainly removed. */
-    if (!change->replaces || change->at.revision < mvcc->swept)
+    /* `change` is compacted, so the key's previous change may be gone.  Only a previous change that
+     * is a put, and is still stored, has added its checksum to `link_balance`.  So subtract
+     * `previous_checksum` only in that case. */
+    bool previous_is_put = change->replaces;
+    bool previous_was_removed = change->at.revision < mvcc->swept;
+    if (!previous_is_put || previous_was_removed)
         return OK;
-    /* Compaction may or may not have removed the previous put.  Count the link only if that put is
-     * still stored, because only stored changes are added to `link_balance`. */
+    /* Compaction removes old puts gradually, so look up whether the previous put is still
+     * stored. */
     enum err err =
         tables_get(&mvcc->tables, TABLE_REVISIONS, position_encode(change->previous, buf), &row);
-    check->link_balance -= err == OK ? previous_checksum : 0;
+    if (err == OK)
+        check->link_balance -= previous_checksum;
     return err == ERR_NOT_FOUND ? OK : err;
 }
 

@@ -1,5 +1,5 @@
-/* format_version.c - compares the versions in a file with those of this program (formats.h), and
- * says which program can read the file if this one cannot. */
+/* format_version.c - checks whether this program can read a file's format, such as "holdfast-log
+ * 9".  If not, the error message says which program can.  formats.h lists the supported formats. */
 #include "format_version.h"
 
 #include "lmdb/lmdb_env.h"

@@ -19,9 +19,10 @@
 #define META_RECOVERED_FROM " from cluster "
 
 /* After a restore or a recovery, this row holds the id of the cluster that the data first came
- * from.  It exists in two `meta` tables:
- *   - in the log's, where it also holds the time of the restore or recovery;
- *   - in the state's, so that backups of the state include the id. */
+ * from.
+ *
+ * In the log's `meta` table, the row also holds the time of the restore or recovery.  The state's
+ * `meta` table has the row too, so that backups include the id. */
 #define META_LINEAGE "lineage"
 
 /* This row exists only in the log of a witness, a member that votes but stores no data. */

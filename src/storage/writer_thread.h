@@ -29,8 +29,9 @@ void writer_submit(struct writer *writer, struct job_link *job);
 void writer_request_idle(struct writer *writer);
 /* Moves the finished jobs to `done`, oldest first. */
 void writer_drain(struct writer *writer, struct job_list *done);
-/* Lets the thread finish the queued jobs, except those that lack disk space, and frees `writer`.
- * All jobs that were not drained, finished or not, are moved to `left`. */
+/* Lets the thread finish the queued jobs, and frees `writer`.  Jobs that are stalled on a full disk
+ * are abandoned.  Moves to `left` every job that writer_drain has not returned yet, so `left` may
+ * hold both finished and abandoned jobs. */
 void writer_close(struct writer *writer, struct job_list *left);
 
 /* ---- A scan of the whole state can take many minutes, so another thread can cancel it. */

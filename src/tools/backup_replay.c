@@ -119,9 +119,11 @@ static bool replay_block(void *arg, const struct entry_block *block)
     if (replay->err != OK || block->end.index < base)
         return replay->err == OK;
     if (entry_block_is_complete(block) && block->digest != 0) {
-        /* The backup records the digest (checksum) that the cluster's state had after this block.
-         * Only the latest comparison counts: a replay that has diverged never matches again, so a
-         * match proves that the replay was right all along. */
+        /* `block->digest` is the checksum that the cluster's state had after this block.  Compare
+         * it with the checksum of the replayed state.
+         *
+         * A match clears an earlier mismatch.  A replay that has gone wrong never matches again, so
+         * the earlier block's digest must have come from a damaged node. */
         replay->digest_differs = block->digest != statemachine_digest(sm);
         if (!replay->digest_differs)
             replay->last_match = block->latest;

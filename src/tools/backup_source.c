@@ -42,13 +42,14 @@ struct search {
     uint64_t newest_timeline;
     /* The oldest backup that was made after the point to be restored, or NULL. */
     const struct stored_backup *next_backup;
-    /* The newest backup that is too old to use: the backup and the log entries saved after it all
-     * precede the time or revision in --at.  All fields are 0 if none was found. */
+    /* The backups may have a gap at the point to be restored: for example, --at is 12:00, but the
+     * saved log entries end at 11:00.  `before_gap` then says where those entries end.  Otherwise
+     * all its fields are 0. */
     struct {
         struct moment last_write;
-        uint64_t end_ms; /* The last time that it covers, which may be after its last write. */
+        uint64_t end_ms; /* The time at which the gap begins, at or after `last_write`. */
         uint64_t timeline;
-    } too_old;
+    } before_gap;
     /* The message and the error code for the first damaged or unreadable backup that the search has
      * found.  They are "" and OK if it has found none. */
     char fault[BACKUP_MESSAGE_MAX];
@@ -112,8 +113,8 @@ static struct moment first_in_file(const struct backup_file *file)
     return statemachine_resolve(file->sm, when, 0, &first) == OK ? first : (struct moment){ 0 };
 }
 
-/* A callback for chain_read.  Stops the reading at the first block of log entries after which the
- * store is no longer empty.  Copies that block's latest revision and time to *arg. */
+/* A callback for chain_read that finds the block of log entries with the cluster's first write.
+ * Copies that block's latest revision and time to *arg, and returns false to stop the reading. */
 static bool find_first_write(void *arg, const struct entry_block *block)
 {
     if (!entry_block_is_complete(block) || block->latest.revision <= EMPTY_STORE_REVISION)
@@ -257,8 +258,9 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
         open_backup(search, backup); /* This call finds out what is wrong with the file. */
         return CHAIN_SKIPPED;
     }
-    /* A cluster that is rebuilt from scratch starts a new timeline, and reuses revision numbers.  A
-     * revision in --at always refers to the newest timeline, so skip the other timelines. */
+    /* A cluster that restarts without data gets a new `timeline` id, and its revision numbers start
+     * over.  --at=REVISION means a revision of the newest timeline, so skip the backups of other
+     * timelines. */
     if (when.kind == WHEN_REVISION && position->timeline != search->newest_timeline)
         return CHAIN_SKIPPED;
     bool begins_later = is_before(when, position->revision, position->time_ms);
@@ -269,10 +271,14 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
         chain_read(source->folder, backup, NULL, NULL, &extent);
     if (extent.newest.revision > source->newest.revision)
         source->newest = extent.newest;
-    /* The backup of a store that was never written to has a `begin_ms` of 0.  Skip that backup, or
-     * it would be chosen for any time, however early, instead of an older backup that has data. */
+    /* The backup of a cluster that has just restarted empty has no write to date it.  Its
+     * `begin_ms` is 0, so it seems to cover every time.  Skip it, or the search, which goes from
+     * newest to oldest, would stop here and miss the older backups that have the data. */
     bool is_undated = when.kind == WHEN_TIME && !begins_later && extent.begin_ms == 0;
     if (begins_later || is_undated || is_before(when, 0, extent.begin_ms)) {
+        /* If no log entries cover --at, try_history will read old versions of the keys from
+         * `next_backup`, which should be from after --at.  An undated backup may be from before
+         * --at, so take it only if there is no other candidate yet. */
         if (!is_undated || search->next_backup == NULL)
             search->next_backup = backup;
         return CHAIN_SKIPPED;
@@ -281,9 +287,9 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
     if (!reaches(when, &extent, is_newest_intact)) {
         if (extent.fault[0] != '\0')
             note_fault(search, ERR_CORRUPT, extent.fault);
-        search->too_old.last_write = extent.latest;
-        search->too_old.timeline = position->timeline;
-        search->too_old.end_ms = extent.end_ms;
+        search->before_gap.last_write = extent.latest;
+        search->before_gap.timeline = position->timeline;
+        search->before_gap.end_ms = extent.end_ms;
         return CHAIN_ENDS_EARLIER;
     }
     if (!open_backup(search, backup))
@@ -302,23 +308,23 @@ static enum verdict try_chain(struct search *search, const struct stored_backup 
     return CHAIN_CHOSEN;
 }
 
-/* Returns true if the cluster may have had data at --at, then lost that data and restarted empty.
- * A backup made after such a loss has no record of the lost keys, so its history wrongly shows an
- * empty store at --at. */
+/* Returns true if the cluster may have lost its data after the requested time, and restarted empty.
+ * The history in a later backup then begins with that empty store.  So it shows no keys at the
+ * requested time, even if the cluster had some. */
 static bool suggests_lost_data(const struct search *search)
 {
     if (search->err != OK)
         return true; /* The data may be in the backup that could not be read. */
-    bool had_data = search->too_old.last_write.revision > EMPTY_STORE_REVISION;
+    bool had_data = search->before_gap.last_write.revision > EMPTY_STORE_REVISION;
     bool was_rebuilt_from_scratch =
         search->next_backup != NULL &&
-        search->too_old.timeline != search->next_backup->position.timeline;
+        search->before_gap.timeline != search->next_backup->position.timeline;
     return had_data && was_rebuilt_from_scratch;
 }
 
-/* The fallback if no saved log entries cover --at.  Opens the first full backup made after --at,
- * which also contains old versions of the keys (MVCC).  Returns true if those versions reach back
- * to --at. */
+/* Call this if no saved log entries cover --at.  A full backup made after --at can serve instead,
+ * because it also contains old versions of the keys (MVCC).  If those versions go back far enough,
+ * selects that backup as the source and returns true. */
 static bool try_history(struct search *search)
 {
     struct backup_source *source = search->source;
@@ -348,17 +354,18 @@ static enum err refuse(struct search *search)
     else
         snprintf(message, size, "%s does not cover --at=%s", source->folder,
                  search->at != NULL ? search->at : "now");
-    if (search->too_old.last_write.revision != 0) {
+    if (search->before_gap.last_write.revision != 0) {
         char revision[TEXT_NUMBER_MAX];
-        /* If the cluster was rebuilt from scratch after this backup, its revision numbers have been
-         * reused, and --at=REVISION would select the newer data.  Suggest a time in that case. */
-        bool was_rebuilt = search->too_old.timeline != search->newest_timeline;
+        /* Suggest an --at for the last write that can be restored.  If the cluster has since
+         * restarted empty, with a new `timeline`, then --at=REVISION would mean a revision of the
+         * new timeline.  So suggest a time in that case. */
+        bool was_rebuilt = search->before_gap.timeline != search->newest_timeline;
         const char *at = was_rebuilt
-                             ? TIME_TEXT(search->too_old.end_ms)
-                             : text_number(search->too_old.last_write.revision, revision).data;
+                             ? TIME_TEXT(search->before_gap.end_ms)
+                             : text_number(search->before_gap.last_write.revision, revision).data;
         snprintf(part, sizeof part,
                  "the last moment that can be restored is revision %s, with --at=%s",
-                 MOMENT_TEXT(search->too_old.last_write), at);
+                 MOMENT_TEXT(search->before_gap.last_write), at);
         text_append(message, size, "; ", part);
     }
     snprintf(part, sizeof part, "see what is covered: holdfast doctor --backup=%s", source->folder);
@@ -400,9 +407,11 @@ static void warn_of_other_timelines(const struct search *search)
     }
 }
 
-/* Warns if the backups' revisions and the dates in their names disagree about which backup is the
- * newest.  The search trusts the revisions, because a clock may have been wrong.  But if the nodes
- * were reset to old copies of their disks, the operator may want the latest date instead. */
+/* Warns if the backup with the latest date in its name does not have the highest revision.  There
+ * are two possible causes:
+ *   - A clock was wrong.  The search assumes this, and goes by the revisions.
+ *   - The nodes were rolled back to old disk images, which lowered the cluster's revision.  The
+ *     backup with the latest date is then really the newest, and the operator may want that one. */
 static void warn_of_later_name(const struct search *search)
 {
     const struct stored_backup *first = search->backups, *latest = first;

@@ -17,7 +17,9 @@ struct new_cluster_flags {
     const char *from_cluster;
     uint64_t min_revision;   /* The value of --min-revision, or 0 if it was not given. */
     uint64_t unknown_ttl_ms; /* The value of --unknown-ttl, or 0.  Only restore has this flag. */
-    bool again; /* True if restore should replace the unused result of an earlier restore. */
+    /* True if --again was given.  Restore then replaces a data directory that an earlier restore
+     * has created, provided that no node has started on it. */
+    bool again;
     /* True if --running was given.  If the node is running, recover then asks it to close its data
      * directory and to pause until recover exits. */
     bool running;

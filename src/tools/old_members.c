@@ -90,9 +90,9 @@ static void ask_status(struct old_members *members, const struct observed_member
     holdfast_result_free(result);
 }
 
-/* Asks for the members at `endpoints`, or at the user's usual endpoints if that is NULL.  Returns
- * true if a node of the cluster `cluster_id` has answered.  Otherwise writes the reason to `why`.
- */
+/* Fetches the list of members from a node at `endpoints`.  NULL means the user's usual endpoints.
+ * Returns true if a node of the cluster `cluster_id` has answered.  Otherwise writes the reason to
+ * `why`. */
 static bool ask_list(struct old_members *members, const char *endpoints, const char *cluster_id,
                      char why[HOLDFAST_MESSAGE_MAX])
 {

@@ -19,8 +19,8 @@ struct walk {
     void *arg; /* This is passed to every callback of the scan. */
     /* If not NULL, this is called at the start of each read transaction. */
     void (*begin)(void *arg, struct readonly *readonly);
-    /* If not NULL, this is called after each read transaction has ended.  It is the only callback
-     * that should print, because a blocked write in the others would keep the transaction open. */
+    /* If not NULL, this is called after each read transaction has ended.  Print only from this
+     * callback: printing can block, and the other callbacks run while the transaction is open. */
     void (*after_txn)(void *arg);
 };
 

@@ -194,9 +194,8 @@ static bool pause_node(const char *path)
     return err == OK || print_failure("%s", message);
 }
 
-/* Pauses the node in `path`, if one runs, and checks that its cluster is lost.  Otherwise prints an
- * error and returns false.  The other members are asked after the pause, because by then a leader
- * that has lost its majority has stepped down. */
+/* If a node runs in `path`, pauses it and checks that its cluster is lost.  Prints an error and
+ * returns false if the pause or the check fails. */
 static bool take_from_lost_cluster(const char *path, const struct options *options)
 {
     char message[STORAGE_MESSAGE_MAX];
@@ -204,6 +203,9 @@ static bool take_from_lost_cluster(const char *path, const struct options *optio
     if (directory_scan(path, &scan, message) != OK || !scan.running)
         return pause_node(path);
     struct old_members *members = old_members_list(path, options->http_addr);
+    /* Pause first, and only then ask the other members whether they have a leader.  The node pauses
+     * only after several election timeouts without a leader.  By then, a leader that has lost its
+     * majority has stepped down. */
     bool is_lost = members != NULL && pause_node(path) && old_members_are_lost(members);
     old_members_free(members);
     return is_lost;

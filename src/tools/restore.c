@@ -165,8 +165,10 @@ static int compare_ttls(const void *one, const void *other)
 }
 
 /* Chooses a time to live for each lease that a key had at the revision being restored, and that has
- * ended since.  Call this before statemachine_restore, which brings those leases back.  Keys that
- * shared a lease get the longest of their times, so that none of them expires early. */
+ * ended since.  Call this before statemachine_restore, which brings those leases back.
+ *
+ * An ended lease's time to live is no longer known.  So each of its keys suggests one: that of the
+ * key's current lease, or a default.  The longest suggestion wins, so that no key expires early. */
 static enum err choose_ttls(struct restore *restore)
 {
     struct restore_point *point = &restore->point;
@@ -223,8 +225,9 @@ static void print_steps_for_members(const struct restore *restore)
            is_folder ? "directory, while no backup adds to it," : "file");
     /* Print the flags with which the other nodes restore exactly the same state. */
     if (is_folder && restore->at != NULL) {
-        /* Do not convert a time to a revision.  The replay could then stop at another log entry,
-         * because some entries do not advance the revision. */
+        /* Repeat --at as it was given, and do not convert a time to a revision.  Some log entries
+         * do not advance the revision.  So with a revision, the other nodes might stop replaying
+         * the log at a different entry than this node did. */
         printf(", with --at=%s", restore->at);
     } else if (!is_folder && point->revision < point->latest.revision) {
         printf(", with --at=%" PRIu64, point->revision);

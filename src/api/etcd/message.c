@@ -165,9 +165,10 @@ void *message_unpack(struct arena *arena, const ProtobufCMessageDescriptor *type
 
 /* ---- Key ranges */
 
-/* Returns a range bound of at most KEY_SIZE_MAX bytes that selects the same keys as `bound`.  If
- * keys had at most 2 bytes, "abc" would become "ac".  Returns an empty slice if the bytes that
- * remain after the cut are all 0xff, and so cannot be rounded up. */
+/* Returns a range bound of at most KEY_SIZE_MAX bytes that selects the same keys as `bound`.  A
+ * longer bound is truncated and then rounded up: if KEY_SIZE_MAX were 2, "abc" would become
+ * "ac".  Returns an empty slice if `bound` is above every possible key, that is, if the
+ * truncated bound consists only of 0xff bytes. */
 static struct slice shorten(struct arena *arena, struct slice bound)
 {
     if (bound.size <= KEY_SIZE_MAX)

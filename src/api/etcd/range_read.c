@@ -367,17 +367,18 @@ static bool fill_page(struct range_read *range, struct kv_item *next)
     return false;
 }
 
-/* Computes the size of a sorted response, in `range->bytes`.  The sorter holds only a limited
- * batch of items at a time.  This function runs when a batch is ready, and starts the next batch
- * if more items must be counted. */
+/* Computes `range->bytes`, the size of the response, when the client has asked for a sort order.
+ * The items are sorted in batches of limited size.  This function runs when a batch is ready,
+ * and starts the next batch if the sizes of more items are needed. */
 static void measure_batch(struct call *call)
 {
     struct range_read *range = call->rpc->read;
     bool is_first_batch = range->n_measured == 0;
     bool is_cut_by_limit = range->more;
     struct kv_item item = { 0 };
-    /* With a limit, the sort order decides which items are in the response.  So discard the size
-     * that was computed in key order, and add up the sorted items instead. */
+    /* `range->bytes` was first computed in key order.  If the request's limit leaves items out,
+     * the client's sort order may select different items than key order did.  So add up the
+     * sizes again, in sort order. */
     if (is_cut_by_limit) {
         if (is_first_batch)
             range->bytes = 0;
@@ -422,8 +423,9 @@ static bool may_keep_batch(struct call *call, struct range_read *range)
     /* Until the response's size is known, nothing has been sent, so the call can simply fail. */
     if (!range->measured)
         return false;
-    /* Do not cut off a response that the client is already receiving.  Despite the memory limit,
-     * allow it two pages: one in the sorter, and one being sent. */
+    /* The client is already receiving the response, so avoid failing now.  Even above the memory
+     * limit, let the call keep the minimum that it needs: RANGE_PAGE_BYTES of items in the
+     * sorter, and as much again for the items that are being sent. */
     return range->reserved_bytes <= 2 * (size_t)RANGE_PAGE_BYTES;
 }
 

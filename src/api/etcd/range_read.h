@@ -48,9 +48,9 @@ struct range_read {
     uint64_t n, bytes;
     /* True if the request's limit has cut off further items. */
     bool more;
-    /* The revision for the response's header.  range_measure sets it, unless the caller has
-     * preset the field `view` above.  In that case, the caller must supply the header's revision
-     * itself. */
+    /* The revision for the response's header.  Valid only if the caller has not chosen the
+     * revision to read at.  A caller that chooses one, by setting `range->view`, must fill in
+     * the header itself. */
     uint64_t revision;
 
     /* The current page, which holds the next `n_items` items of the response.  Read them with
@@ -65,8 +65,8 @@ struct range_read {
 
     /* ---- Fields that only range_read.c uses */
     void (*done)(struct call *call);
-    /* The buffer that `items` points into.  It stays empty if the caller has supplied the items
-     * (range_measure_known). */
+    /* The buffer for the items that were last fetched from the node.  It stays empty if nothing has
+     * to be fetched, because a transaction has already read the requested key. */
     struct kv_page page;
     /* Holds the item that was sent last.  The next page continues after that item. */
     struct kv_page last;

@@ -277,9 +277,9 @@ static void on_measured(struct call *call)
     struct response *response = call->rpc->state;
     struct range_read *range = response->current->range;
     bool has_more = find_unmeasured(response);
-    /* Measuring the range has left its first page of keys in memory.  Keeping the page saves
-     * reading it again for sending, but a transaction may have thousands of ranges.  Drop the page
-     * in either of two cases:
+    /* Computing the range's encoded size has left its first page of keys in memory.  Keeping the
+     * page saves reading it again for sending, but a transaction may have thousands of ranges.
+     * Drop the page in either of two cases:
      *   - The earlier ranges already keep more than RANGE_PAGE_BYTES.
      *   - The client is over its memory limit, and more ranges have yet to be measured. */
     if (response->kept_bytes > RANGE_PAGE_BYTES || (has_more && range->is_over_memory_limit))

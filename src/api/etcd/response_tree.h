@@ -35,12 +35,13 @@ struct response_part *response_begin(struct call *call, void *message, uint64_t 
  * which they are to be sent.  `message` is not copied. */
 struct response_part *response_add(struct call *call, struct response_part *parent,
                                    const char *field, void *message);
-/* Attaches a range of keys to the message `part`.  The keys are sent in the repeated KeyValue field
- * named `field`, such as "kvs".  In a RangeResponse, the range also supplies `count` and `more`.
+/* Attaches a range of keys to the message `part`.  The keys are sent in the repeated KeyValue
+ * field named `field`, such as "kvs".  In a RangeResponse, the range also supplies `count` and
+ * `more`.
  *
- * Returns a zeroed struct range_read, which the caller fills in as range_read.h describes.  Its
- * `items` may point into the result of call->op: response_send copies them before it reuses the
- * op. */
+ * Returns a zeroed struct range_read, which the caller fills in as range_read.h describes.  It
+ * is safe to point the struct's `items` into the node's latest result (call->op), because
+ * response_send copies the items before it overwrites that result. */
 struct range_read *response_add_range(struct call *call, struct response_part *part,
                                       const char *field);
 /* Computes the size of the response, sends the response, and ends the call.  A large response is

@@ -55,9 +55,9 @@ void rpc_release(struct call *call, size_t bytes)
 static void free_rpc(struct call *call)
 {
     struct rpc *rpc = call->rpc;
-    /* Only the worker's thread may free the timer, and only that thread can find one here.  The
-     * node's thread frees a call only if the call ended with a request in flight, and rpc_defer
-     * never sets the timer while a request is in flight. */
+    /* event_free must run on the worker's thread.  That is safe although free_rpc can also run
+     * on the node's thread: it does so only for a call that ended during a request to the node,
+     * and then `rpc->timer` is NULL. */
     if (rpc->timer != NULL)
         event_free(rpc->timer);
     if (rpc->clear_state != NULL)

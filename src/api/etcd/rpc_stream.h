@@ -38,8 +38,8 @@ void stream_wake(struct call *call);
 void stream_wake_after(struct call *call, unsigned ms);
 
 /* Returns the client's next message; the first call returns `rpc->request`.  The message is valid
- * until this function is called again.  Returns NULL if no message is available yet.  Try again in
- * the next `ready` callback. */
+ * until this function is called again.  Returns NULL if no message is available yet, or if the
+ * stream must pause its input.  Try again in the next `ready` callback. */
 void *stream_receive(struct call *call);
 /* Returns true if the client has finished sending, and stream_receive has returned all of its
  * messages. */
@@ -55,9 +55,9 @@ bool stream_is_behind(const struct call *call);
  * the stream's `ready` callback is not called again until that memory is available.  The stream
  * fails if the wait exceeds the request's timeout. */
 bool stream_fits(struct call *call, size_t size);
-/* Sends the next piece of a message.  The callback `encode` writes the piece.  `message_size` is
- * the protobuf size of the whole message.  Check stream_fits first, and send no other message until
- * this one is complete. */
+/* Sends the next piece of a message.  The callback `encode` writes the piece.  With every piece,
+ * pass the protobuf size of the whole message as `message_size`.  Check first with stream_fits
+ * that the piece fits.  Send all pieces of one message before beginning another. */
 void stream_write(struct call *call, uint64_t message_size, encode_fn *encode, const void *arg);
 /* In a stream of many responses, begin and end each response with these functions instead of
  * encode_open and encode_close.  In JSON they wrap the response in {"result": ...} and add a
@@ -71,7 +71,8 @@ void stream_encode_close(struct encoder *encoder);
 struct call *stream_child(struct call *call, size_t ctx_size);
 /* Cancels the child's request to the node, if one is in flight, and frees the child. */
 void stream_end_child(struct call *call, struct call *child);
-/* Returns true if a child of the stream holds a part of the budget for watches. */
+/* Returns true if one of the stream's child calls has a watch in flight, and so counts against
+ * the node's limit on the number of watches (BUDGET_WATCHES). */
 bool stream_has_watches(const struct call *call);
 
 #endif

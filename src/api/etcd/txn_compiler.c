@@ -171,8 +171,9 @@ static bool ends_later(const struct write *write, const struct write *earlier)
  * Sorts `writes` by their first keys. */
 static bool writes_twice(struct write *writes, size_t n)
 {
-    /* The write that ends at the highest key so far.  The loop goes in key order, so a key that is
-     * past the end of this write is past the end of all earlier writes too. */
+    /* Each write covers one key or a range of keys.  Of the writes visited so far, `furthest` is
+     * the one that reaches the highest key.  The loop goes in key order, so if any earlier write
+     * covers the current key, `furthest` does too. */
     const struct write *furthest = NULL;
     /* Like `furthest`, but ignoring the writes that come from the same RequestOp as `furthest`. */
     const struct write *runner_up = NULL;

@@ -240,8 +240,9 @@ static void write_links(struct json *out, const struct node_cluster *cluster)
         json_close(out, '}');
     }
     json_close(out, ']');
-    /* List the members that this node can reach only with small packets (`narrow`), or only with
-     * small messages (`blocked`). */
+    /* List the members that this node has trouble sending large messages to.  For a `narrow`
+     * member, sending smaller TCP segments has solved the problem.  For a `blocked` member,
+     * large messages are still stuck. */
     json_open(out, "narrow_links", '[');
     for (const struct node_member *at = cluster->at; at < cluster->at + cluster->n; at++) {
         if (!at->narrow && !at->blocked)

@@ -242,7 +242,8 @@ static void put_members(FILE *out, const struct collected *collected)
             voters, cluster->n - voters);
     put_gauge(out, "holdfast_voters_may_fail",
               collected->has_progress ? collected->view.may_fail : UNKNOWN,
-              "Number of additional voters that can fail without stopping the cluster.");
+              "Number of additional voters that can fail without stopping the cluster, or NaN if "
+              "this node is not the leader.");
 }
 
 static void put_by_member(FILE *out, const struct node_cluster *cluster, const double *values,
@@ -271,17 +272,21 @@ static void put_member_health(FILE *out, const struct collected *collected)
         ahead[i] = (double)member->clock_ahead_ms / 1e3;
     }
     put_by_member(out, cluster, silence, "holdfast_member_silence_seconds",
-                  "Time since this node last heard from a member.");
+                  "Time since this node last heard from a member, or +Inf if it never has.");
     put_by_member(out, cluster, acknowledge, "holdfast_member_acknowledge_seconds",
-                  "Time that a member takes to confirm that it has stored new writes.");
+                  "Average time that a member takes to confirm that it has stored new writes, "
+                  "measured only on the leader.");
     put_by_member(out, cluster, can_lead, "holdfast_member_can_lead",
                   "Whether a member is the leader or could become the leader now (1) or not (0).");
     put_by_member(out, cluster, lag, "holdfast_member_lag_entries",
-                  "Number of log entries by which a member is behind the leader.");
+                  "Number of log entries by which a member is behind the leader, measured only "
+                  "on the leader.");
     put_by_member(out, cluster, round_trip, "holdfast_member_round_trip_seconds",
-                  "Network round-trip time from this node to a member.");
+                  "Network round-trip time from this node to a member, or 0 if the member does "
+                  "not answer.");
     put_by_member(out, cluster, ahead, "holdfast_member_clock_ahead_seconds",
-                  "Difference between a member's clock and this node's clock.");
+                  "Time by which a member's clock is at least ahead of this node's clock "
+                  "(positive) or behind it (negative).");
     begin(out, "holdfast_member_degraded", "gauge",
           "Whether a member reports a problem with its disk, network or clock (1) or not (0).");
     for (const struct node_member *member = cluster->at; member < cluster->at + cluster->n;

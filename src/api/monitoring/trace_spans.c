@@ -36,8 +36,8 @@ static void add_stages(struct tracer *tracer, const struct trace_context *of,
         return;
     uint64_t since_proposal_us = took_us - timing->queue_us;
     uint64_t since_commit_us = took_us - until_commit_us;
-    /* If the followers were faster, the leader may still be writing the committed entry to its own
-     * log.  In that case, end the "log" span now. */
+    /* A majority of followers is enough to commit an entry, so the request can finish before the
+     * leader's own log write does.  In that case, end the "log" span now. */
     bool is_logged = timing->log_us > 0 && timing->log_us < since_proposal_us;
     uint64_t since_logged_us = is_logged ? since_proposal_us - timing->log_us : 0;
     tracer_add_child(tracer, of, "queue", took_us, since_proposal_us);

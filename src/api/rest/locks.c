@@ -8,11 +8,12 @@
  * With ?limit=N, the N oldest entries hold the lock, which makes it a semaphore.  N is not stored,
  * so a client must also pass ?limit=N to GET /locks/{lock}.
  *
- * Requests with the same Idempotency-Key share one lease and one entry.  So a retry keeps the
- * client's place in the queue, and a request that fails must leave the lease for the retry.
+ * Requests with the same Idempotency-Key share one lease and one entry, so a retry keeps the
+ * client's place in the queue.  Revoking the lease would delete the entry, on which another of
+ * these requests may rely.  So a request that fails never revokes a shared lease that has an entry.
  *
- * A retry without ?wait= ends the wait at once.  The client gets the lock if its turn has come, and
- * otherwise leaves the queue. */
+ * To stop waiting, a client repeats its request with the same Idempotency-Key, but without ?wait=.
+ * The client then gets the lock if its turn has come, and otherwise its entry is removed. */
 #include "locks.h"
 
 #include "../call.h"
@@ -54,11 +55,11 @@ struct lock_request {
     struct lock_waiter waiter;
     struct slice value;
     size_t n_read, n_oldest, oldest_max;
-    /* The `n_oldest` oldest entries of the lock's queue, oldest first.  The first entries, up to
-     * the lock's limit, hold the lock, and the others wait.  `position` is the create revision of
-     * the entry's key. */
+    /* The `n_oldest` oldest entries of the lock's queue, oldest first.  The first `waiter.limit`
+     * entries hold the lock, and the others wait. */
     struct candidate {
-        uint64_t position, lease;
+        uint64_t position; /* The create revision of the entry's key, which orders the queue. */
+        uint64_t lease;
     } oldest[];
 };
 
@@ -178,8 +179,8 @@ static void await_retry(struct call *call);
 static void dequeue_unless_retried(struct call *call)
 {
     if (call->op.cancelled) {
-        /* The client's disconnect has cancelled the watch that await_retry uses as its timer.  The
-         * client's time to retry is not up yet, so start that watch again. */
+        /* The server has cancelled await_retry's watch early, for example to free resources for
+         * other clients.  Our client may still reconnect, so keep its key and restart the watch. */
         await_retry(call);
         return;
     }
@@ -262,9 +263,9 @@ static void grant_lease(struct call *call)
     call_write(call, command_encode_lease(&lease), on_lease_granted);
 }
 
-/* Implements a try-lock (a request that has no ?wait=), once the lock's queue has been read.  If
- * the lock is taken, refuses the request without writing to the Raft log.  Otherwise begins to take
- * the lock, whose first step is to create a lease. */
+/* Implements a try-lock (a request with neither ?wait= nor an Idempotency-Key), once the lock's
+ * queue has been read.  If the lock is taken, refuses the request without writing to the Raft
+ * log.  Otherwise creates a lease, as the first step of taking the lock. */
 static void grant_lease_if_free(struct call *call)
 {
     const struct lock_request *lock = call->ctx;
@@ -313,7 +314,7 @@ void lock_take(struct call *call)
         lock->waiter.limit = parameters->holders;
         lock->waiter.ttl_ms = parameters->ttl_ms != 0 ? parameters->ttl_ms : LOCK_TTL_MS;
         lock->waiter.deadline_ms = call_now_ms(call) + parameters->wait_ms;
-        lock->waiter.timeout_ms = parameters->timeout_ms;
+        lock->waiter.op_timeout_ms = parameters->timeout_ms;
         lock->waiter.done = on_waited;
         call->on_denied = on_denied;
         if (parameters->wait_ms == 0 && !idempotency_is_given(&call->idempotency))

@@ -36,24 +36,35 @@ static void rank(struct tally_ranking *ranking, struct slice name, struct tally_
     rows[at] = (struct tally_row){ blob_copy(name), sum, score };
 }
 
-/* Pops the prefixes that are longer than `size` bytes from `tally->stack`, and adds their sums to
- * the rankings.  Call this when no later key can start with those prefixes.
- *
- * Returns the sum of all keys that sort before the last prefix popped.  If none was popped, returns
- * the sum of all keys before `tally->last`. */
-static struct tally_sum close_prefixes(struct prefix_tally *tally, size_t size)
+/* Pops the prefixes that are longer than `size` bytes from `tally->stack`, and ranks each by its
+ * number of keys and of bytes.  Call this when no later key can start with those prefixes. */
+static void close_prefixes_longer_than(struct prefix_tally *tally, size_t size)
 {
-    struct tally_sum before = tally->before_last;
     while (tally->depth > 0 && tally->stack[tally->depth - 1].size > size) {
         tally->depth--;
         const struct open_prefix *prefix = &tally->stack[tally->depth];
         struct slice name = slice_of(tally->last, prefix->size);
-        before = prefix->before;
-        struct tally_sum sum = { tally->total.keys - before.keys,
-                                 tally->total.bytes - before.bytes };
+        struct tally_sum sum = { tally->total.keys - prefix->before.keys,
+                                 tally->total.bytes - prefix->before.bytes };
         rank(&tally->by_bytes, name, sum, sum.bytes);
         rank(&tally->by_keys, name, sum, sum.keys);
     }
+}
+
+/* Returns the running total of keys and bytes as it was just before the first key with a given
+ * prefix.  The prefix is the first `size` bytes of the previous key, `tally->last`.
+ *
+ * `tally->stack` holds the prefixes of that key at which the keys so far have branched: "/a/b/1"
+ * and "/a/b/2" branch at "/a/b/".  The result is meaningful only for a prefix that is not on the
+ * stack. */
+static struct tally_sum total_before_prefix(const struct prefix_tally *tally, size_t size)
+{
+    struct tally_sum before = tally->before_last;
+    /* Suppose that the prefix is "/a/", and that "/a/b/" is on the stack.  The keys have not
+     * branched at "/a/", so every key under "/a/" so far is also under "/a/b/".  Both prefixes
+     * thus have the same first key, so reuse the total that was saved for "/a/b/". */
+    for (size_t i = tally->depth; i > 0 && tally->stack[i - 1].size > size; i--)
+        before = tally->stack[i - 1].before;
     return before;
 }
 
@@ -86,15 +97,13 @@ bool prefix_tally_add(struct prefix_tally *tally, struct slice key, uint32_t val
     if (tally->total.keys == TALLY_KEYS_MAX)
         return false;
     size_t shared = shared_prefix_size(tally, key);
-    /* If "/a/c" follows "/a/b/2", they share "/a/".  The keys are sorted, so no later key can start
-     * with the longer prefix "/a/b/", and its sums are final. */
-    struct tally_sum total_before_prefix = close_prefixes(tally, shared);
+    struct tally_sum before = total_before_prefix(tally, shared);
+    /* The keys are sorted.  So if "/a/c" follows "/a/b/2", no later key can start with "/a/b/". */
+    close_prefixes_longer_than(tally, shared);
     size_t longest_open = tally->depth > 0 ? tally->stack[tally->depth - 1].size : tally->base_size;
     bool is_new_prefix = shared > longest_open;
-    /* A new prefix also covers the keys of the prefixes just popped, or else the previous key.  So
-     * its count starts from the total before those keys. */
     if (is_new_prefix)
-        push_prefix(tally, (struct open_prefix){ .size = shared, .before = total_before_prefix });
+        push_prefix(tally, (struct open_prefix){ .size = shared, .before = before });
 
     uint64_t bytes = KEY_OVERHEAD + key.size + value_size;
     rank(&tally->by_bytes, key, (struct tally_sum){ 1, bytes }, bytes);
@@ -108,7 +117,7 @@ bool prefix_tally_add(struct prefix_tally *tally, struct slice key, uint32_t val
 
 void prefix_tally_end(struct prefix_tally *tally)
 {
-    close_prefixes(tally, 0);
+    close_prefixes_longer_than(tally, 0);
 }
 
 void prefix_tally_fini(struct prefix_tally *tally)

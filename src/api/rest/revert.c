@@ -75,9 +75,9 @@ static void reply_reverted(struct call *call, const struct kv_result *result)
     json_init_object(&out);
     json_u64(&out, "revision", call->op.write.result->revision);
     json_u64(&out, "to", result->reverted_to);
-    /* `reverting->time_ms` is the time of the revision `op.as_of`.  A retried request gets the
-     * stored result of its first attempt, which may have reverted to another revision.  In that
-     * case, omit the time. */
+    /* We know only the time of the revision that this attempt chose as its target.  A retried
+     * request gets the stored result of its first attempt, whose target may have been different.
+     * In that case, omit the time. */
     bool is_time_known = result->reverted_to == reverting->op.as_of;
     if (is_time_known)
         reply_write_time(&out, "time", reverting->time_ms);
@@ -115,8 +115,8 @@ static void fail_revision(struct call *call)
 }
 
 /* Reports ERR_NO_SPACE, and tells the client not to retry automatically.  Retries would be
- * expensive: even a revert that fails first reads the old value of every key that it would
- * restore. */
+ * expensive, because each attempt reads all the values to restore before it finds that they do
+ * not fit. */
 static void fail_no_space(struct call *call)
 {
     struct problem problem;

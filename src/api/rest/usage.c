@@ -31,8 +31,8 @@
 
 #include <stdlib.h>
 
-/* The size of one page of keys.  A whole page is counted without returning to the event loop, so
- * the page must be small. */
+/* The handler lists the keys in pages of this size, and adds up their storage use.  It processes
+ * a whole page without returning to the event loop, so a page must be small. */
 enum { USAGE_PAGE_BYTES = 64 * 1024 };
 
 struct usage {

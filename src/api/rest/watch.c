@@ -89,8 +89,9 @@ static struct blob *format_lines(void *arg)
                                 watching->watch.next.revision, &watching->partial_revision);
 }
 
-/* Formats the JSON response to a long poll, without its closing brace.  The changes in `call->op`
- * must not end in the middle of a revision. */
+/* Formats the JSON response to a long poll.  The JSON object is left open, because
+ * call_reply_object closes it when it sends the response.  The changes in `call->op` must not end
+ * in the middle of a revision. */
 static struct blob *format_poll(void *arg)
 {
     struct call *call = arg;
@@ -211,9 +212,9 @@ static void on_changes(struct call *call)
         fail(call);
     } else if (changes->size == 0 && watching->partial_revision != 0 &&
                next_revision == watching->partial_revision) {
-        /* A large revision has been sent only in part.  The node has searched further in that
-         * revision, but has found no more changes to the watched keys yet.  There is nothing to
-         * send, so ask again. */
+        /* The node reads a large revision in pages, and part of this revision has been sent.
+         * The latest page has no changes to the watched keys, and is not the revision's last
+         * page.  There is nothing to send, so ask for the next page. */
         continue_stream(call);
     } else if (changes->size == 0 && watching->partial_revision == 0) {
         send_text(call, watch_format_heartbeat(&watching->format, next_revision - 1, false));
@@ -345,8 +346,9 @@ static void begin_stream(struct call *call)
         on_listed(call);
         return;
     }
-    /* The stream must begin with a heartbeat, which gives the client a revision to resume from.  If
-     * there are no changes, on_changes sends one anyway. */
+    /* The stream must begin with a heartbeat, which gives the client a revision to resume from.
+     * Without changes, on_changes sends a heartbeat by itself.  With changes, force a heartbeat
+     * for the revision just before the first change. */
     if (call->op.watch.changes.size > 0)
         force_heartbeat(watching, watch_revision_at(&call->op.watch.changes, 0) - 1);
     on_changes(call);
@@ -436,8 +438,9 @@ static void on_caught_up(struct call *call)
                     (unsigned long long)call->node_status.revision);
 }
 
-/* Runs when the watch's first request to the node has completed.  That request checks the client's
- * permission, and does not wait for changes.  This function decides how the response continues. */
+/* Runs when the watch's first op, call->op, has come back from the node.  That op checks the
+ * client's permission, and does not wait for changes.  This function decides how the response
+ * continues. */
 static void on_first_changes(struct call *call)
 {
     struct watching *watching = call->ctx;

@@ -133,9 +133,11 @@ struct blob *watch_format_changes(const struct watch_format *format, const struc
 {
     struct json out;
     json_init(&out);
-    /* If the client expects more changes of a partly sent revision, but there are none, a heartbeat
-     * tells it that the revision is complete. */
-    if (*partial != 0 && watch_revision_at(changes, 0) != *partial)
+    /* If `*partial` is not 0, the client has received only part of that revision, marked with
+     * "more": true.  If `changes` has nothing more of that revision, send a heartbeat to tell
+     * the client that the revision is complete. */
+    bool client_expects_more = *partial != 0;
+    if (client_expects_more && watch_revision_at(changes, 0) != *partial)
         write_heartbeat(&out, format, *partial, false);
     *partial = 0;
     for (size_t at = 0; at < changes->size;) {

@@ -56,8 +56,11 @@ struct blob *watch_format_end(bool server_sent, struct slice error_json, enum er
  * which the watch's next read will start.
  *
  * Returns true if the response is complete except for its closing brace, which the caller adds.
- * Returns false if `changes` holds only the first part of one large revision.  The caller must then
- * get the rest of the response from watch_format_poll_part. */
+ * Such a response has only whole revisions: if `changes` ends with the first part of
+ * `next_revision`, that part is left out.
+ *
+ * Returns false if `changes` holds only the first part of one large revision.  The caller must
+ * then get the rest of the response from watch_format_poll_part. */
 bool watch_format_poll(struct json *out, const struct watch_format *format,
                        const struct kv_page *changes, uint64_t next_revision);
 /* Returns the next piece of a long poll's response, after watch_format_poll has stopped in the

@@ -211,12 +211,12 @@ static bool admit_anonymous(struct call *call)
 {
     if (call->route == NULL || call->route->needs != NEEDS_OPTIONAL || call->is_anonymous)
         return false;
-    /* Do not serve a REST request with a wrong token as anonymous.  An anonymous call succeeds even
-     * from an address that has sent too many wrong tokens.  So an attacker could keep trying
-     * tokens, and see from the response which one is valid.  (For etcd, the handler refuses a wrong
-     * token.) */
+    /* Authentication has failed, so if the request has a token, that token is wrong. */
     bool is_rest_with_wrong_token =
         !is_etcd_call(call) && http_request_header(call->http, "Authorization") != NULL;
+    /* Refuse a wrong token.  Serving a request anonymously clears its 429 below, so a client
+     * that keeps guessing tokens would never be slowed down.  (For etcd, the route's handler
+     * refuses a wrong token.) */
     if (is_rest_with_wrong_token)
         return false;
     call->is_anonymous = true;
@@ -275,11 +275,12 @@ static void handle_auth_error(struct call *call)
         call_explain_denial(call, &problem);
     else
         refuse_credential(call, unknown_identity, &problem);
-    /* The denied operation was either the permission check before the route's handler, or an
-     * operation that the handler itself submitted.  An etcd handler must not run twice, because its
-     * first run consumes the request message. */
-    bool was_denied_before_handler = call->finish == on_authorized;
-    bool etcd_handler_has_run = call->rpc != NULL && !was_denied_before_handler;
+    /* The denied op is either the permission check that precedes the route's handler, or an op
+     * that the handler has submitted.  Only the permission check has on_authorized as
+     * `call->finish`. */
+    bool handler_has_run = call->finish != on_authorized;
+    /* An etcd handler must not run twice, because its first run consumes the request message. */
+    bool etcd_handler_has_run = call->rpc != NULL && handler_has_run;
     /* If the route also serves anonymous clients, run its handler without the credential. */
     if (!etcd_handler_has_run && admit_anonymous(call))
         call->route->handle(call);
@@ -302,9 +303,8 @@ static bool identify(struct call *call, struct problem *problem)
         return true;
     }
     call->on_auth_error = handle_auth_error;
-    /* Set `need.identity` even while authentication is off, when the flag has no effect.  Someone
-     * may enable authentication during a long call, and the node must then check the call's
-     * identity. */
+    /* Set `need.identity` even if authentication is off.  Someone may enable authentication
+     * during a long call, and the node must then check the call's identity. */
     call->op.need.identity = true;
     if (!call_auth_is_enabled(call))
         return true;
@@ -315,10 +315,14 @@ static bool identify(struct call *call, struct problem *problem)
     if (!call_may_omit_credential(call))
         return refuse_anonymous(call, problem);
     call->op.credential.kind = CREDENTIAL_UNCHECKED;
+    /* Watch is the only etcd method whose route admits anonymous clients.  But its handler then
+     * refuses them, so Watch does need a credential. */
+    bool is_etcd_watch =
+        call->route != NULL && call->route->needs == NEEDS_OPTIONAL && is_etcd_call(call);
+    bool normally_needs_credential =
+        is_etcd_watch || (call->route != NULL && call->route->needs != NEEDS_OPTIONAL);
     /* Count the requests that succeed only because of --optional=auth.  The count shows the
      * operator whether authentication can be made mandatory. */
-    bool normally_needs_credential =
-        call->route != NULL && (call->route->needs != NEEDS_OPTIONAL || is_etcd_call(call));
     if (normally_needs_credential)
         unprotected_calls_begin(call, PROTECTION_AUTH);
     return true;

@@ -12,12 +12,12 @@
 
 struct call;
 
-/* Reads the client's credential and applies the rate limits.  Returns false if the request must be
- * refused, with the error (401 or 429) in `problem`.
+/* Reads the client's credential and applies the rate limits.  Returns false if the request must
+ * be refused, with the error (401 or 429) in `problem`.
  *
- * `origin_ok` is false if the caller has already refused the request because it comes from a web
- * page that is not allowed, and has put that error into `problem`.  The function then always
- * returns false.  It replaces the caller's error only if a rate limit is exceeded too. */
+ * The rate limits also apply to a request from a web page that is not allowed.  For such a
+ * request, put the error into `problem` and pass false as `origin_ok`.  The function then
+ * returns false, and replaces that error only if a rate limit is exceeded too. */
 bool call_admit(struct call *call, bool origin_ok, struct problem *problem);
 /* Parses a bare token, without the "Bearer " prefix, into `credential`.  Returns false, with the
  * reason in `why`, if the token is malformed or is an expired login token. */

@@ -194,10 +194,11 @@ size_t json_plain_prefix(const unsigned char *bytes, size_t size)
 
     for (; at < size - size % sizeof block; at += sizeof block) {
         memcpy(&block, bytes + at, sizeof block);
-        /* The first comparison finds control characters, the quote and non-ASCII bytes.  XOR with 2
-         * swaps the quote (0x22) with the space (0x20), and keeps control characters below 0x20.
-         * Non-ASCII bytes are negative, because `block` is signed. */
-        block = ((block ^ 2) <= ' ') | (block == '\\');
+        /* One comparison, `<= 0x20`, finds three kinds of byte:
+         *   - The quote (0x22).  XOR with 2 turns it into 0x20, and moves the space away to 0x22.
+         *   - Control characters.  They are still below 0x20 after the XOR.
+         *   - Non-ASCII bytes.  They are negative, because `block` is signed. */
+        block = ((block ^ 2) <= 0x20) | (block == '\\');
         memcpy(not_plain, &block, sizeof not_plain);
         if ((not_plain[0] | not_plain[1]) != 0) {
             /* Each byte of `not_plain` is 0 for a plain input byte, and 0xff for any other.  Find

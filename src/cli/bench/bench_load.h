@@ -51,8 +51,9 @@ struct bench_result {
 /* bench_run calls this function several times a second with the counts so far.  If it returns
  * false, the clients start no further requests. */
 typedef bool bench_progress_fn(void *arg, const struct bench_result *result);
-/* Runs the load to its end, and stores the measurements in *out.  The caller frees the results in
- * `out->failures`.  Prints an error and returns false if the clients could not be started. */
+/* Runs the load to its end, and stores the measurements in *out.  The caller must free each
+ * `out->failures[i].first`.  Prints an error and returns false if the clients could not be
+ * started. */
 bool bench_run(struct bench *bench, struct session *session, bench_progress_fn *on_progress,
                void *arg, struct bench_result *out);
 

@@ -233,13 +233,14 @@ static struct holdfast_result *send_put(const struct importer *importer,
     range.prefix = op->key;
     range.limit = 1;
     range.keys_only = true;
-    /* An existing key that has a lease must not be overwritten.  A conditional put cannot check
-     * that, so first read the key, with a list request for one key. */
+    /* An existing key with a lease must not be overwritten, and a conditional put cannot check
+     * for a lease.  So look the key up first.  Use a list request, because a get would also
+     * fetch the value. */
     struct holdfast_result *found = holdfast_list(importer->db, &range, &call);
     if (found->error != HOLDFAST_OK)
         return found;
-    bool may_replace = op->lease == NULL && found->n_kvs == 1 &&
-                       found->kvs->key.size == op->key.size && found->kvs->lease_ttl_ms == 0;
+    bool key_exists = found->n_kvs == 1 && found->kvs->key.size == op->key.size;
+    bool may_replace = op->lease == NULL && key_exists && found->kvs->lease_ttl_ms == 0;
     call.conditional = true;
     /* Revision 0 means "only if the key is absent".  So an existing key that must not be replaced
      * makes the put fail with HOLDFAST_CONDITION_FAILED, and the import skips that key. */

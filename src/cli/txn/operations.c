@@ -212,10 +212,11 @@ static bool read_operand(const char *word, enum holdfast_aspect aspect, uint64_t
 static int read_comparison(int n, char **words, bool percent, struct holdfast_comparison *out)
 {
     enum holdfast_aspect aspect;
-    /* Comparisons may be joined by an optional "and", which is skipped.  But a key can also be
-     * named "and", as in `if and exists`.  So "and" counts as a key if the next word is one such as
-     * "exists" or "value". */
-    if (strcmp(words[0], "and") == 0 && n > 1 && !read_aspect(words[1], &aspect)) {
+    /* Skip the optional "and" that joins two comparisons.  But a key may be named "and" too.
+     * The word is a key if the next word names something to compare, such as "value" or
+     * "revision". */
+    bool is_conjunction = strcmp(words[0], "and") == 0 && n > 1 && !read_aspect(words[1], &aspect);
+    if (is_conjunction) {
         int rest = read_comparison(n - 1, words + 1, percent, out);
         return rest > 0 ? rest + 1 : 0;
     }

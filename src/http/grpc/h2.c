@@ -24,11 +24,11 @@ enum {
     RECEIVE_WINDOW = 2 * 1024 * 1024,
     INPUT_BATCH_MAX = 16 * 1024,
     FRAME_HEADER_SIZE = 9,
-    /* We take about this many bytes from nghttp2 for one write.  The rest stays in nghttp2, which
-     * interleaves the streams fairly. */
+    /* We take about this many bytes from nghttp2 for one write to the socket.  Any further output
+     * stays queued in nghttp2, which interleaves the streams fairly. */
     OUTPUT_MAX = 32 * 1024,
-    /* The size of a write for a connection that holds a large-output slot.  Fewer, larger writes
-     * save processor time. */
+    /* A few connections at a time may use this size instead of OUTPUT_MAX.  Each of them holds a
+     * *large-output slot*.  Fewer, larger writes save processor time. */
     LARGE_OUTPUT_MAX = 256 * 1024,
     /* The number of connections per server that may use LARGE_OUTPUT_MAX at a time.  It is small
      * because output that the socket does not accept stays in memory, outside the memory limit. */
@@ -39,10 +39,9 @@ enum {
     /* A connection is closed when more frames than this wait to be sent.  That stops a client that
      * sends requests but never reads. */
     FRAMES_QUEUED_MAX = 2 * GRPC_STREAMS_MAX,
-    /* The same limit on unsent frames, but for a client that is over its memory budget and is not
-     * reading.  Each of that client's requests gets an error response, and this limit keeps those
-     * responses from piling up in memory. */
-    REFUSALS_QUEUED_MAX = 16,
+    /* A client that is over its memory budget and is not reading is disconnected sooner: when more
+     * frames than this wait to be sent. */
+    OVER_BUDGET_FRAMES_QUEUED_MAX = 16,
     /* The number of stream resets per second that nghttp2 allows a client to send.  The limit is
      * high because a client sends a reset for each gRPC call that it cancels. */
     RESETS_PER_S = 100 * 1000,
@@ -74,17 +73,18 @@ static void release_large_output_slot(struct h2 *h2)
     h2->has_large_output = false;
 }
 
-/* Only LARGE_OUTPUT_SLOTS connections at a time may use a large output buffer.  This function takes
- * that permission back at each timer tick, so that a client that has stopped reading cannot keep it
- * for ever. */
+/* Tries to take the large-output slot back from the connection.  The server's timer calls this
+ * function at each tick, so that a client that has stopped reading does not tie up one of the few
+ * slots. */
 static void reclaim_large_output_slot(struct h2 *h2)
 {
     struct connection *connection = h2->connection;
     size_t unsent = evbuffer_get_length(bufferevent_get_output(connection->bev));
     if (!h2->has_large_output)
         return;
-    /* Without the slot, the unsent bytes count against the client's memory budget.  So the
-     * connection keeps its slot until the budget has room for them. */
+    /* Once the connection gives up its large-output slot, its unsent bytes count against the
+     * client's memory budget.  So let it keep the slot if they do not fit.  (With a slot they are
+     * exempt, because the small number of slots bounds their memory.) */
     if (!budget_allows(connection->server->byte_budget, connection->client, unsent))
         return;
     h2_set_counted_output(h2, unsent);
@@ -266,10 +266,11 @@ static bool is_flooding(const struct h2 *h2)
     bool is_not_reading = connection_unsent(h2->connection) > 0;
     if (queued > FRAMES_QUEUED_MAX)
         return true;
-    if (!is_not_reading || queued <= REFUSALS_QUEUED_MAX)
+    if (!is_not_reading || queued <= OVER_BUDGET_FRAMES_QUEUED_MAX)
         return false;
-    /* The lower limit, REFUSALS_QUEUED_MAX, applies only to a client that is over its memory
-     * budget.  Each of its requests gets an error response, which takes yet more memory. */
+    /* The queue is below the normal limit, but too long for a client that is over its memory
+     * budget.  Such a client gets an error response to every request, and each unread response
+     * takes yet more memory. */
     bool is_over_budget = !budget_allows(server->byte_budget, h2->connection->client, 0);
     return is_over_budget;
 }

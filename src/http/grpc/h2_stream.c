@@ -255,10 +255,9 @@ uint64_t h2_stream_tick(struct h2_stream *stream)
     uint64_t since_ms = sends ? stream->output_ms : stream->input_ms;
     uint32_t timeout_ms = sends ? server->config.write_timeout_ms : server->config.body_timeout_ms;
     if (sends && stream->may_pause && !stream->ended) {
-        /* Output is waiting, but this stream's client is allowed to stop reading for any length of
-         * time.  So skip the write timeout.  Also restart the timeout for the request body: the
-         * handler reads no input while its output is blocked, so the body cannot make progress
-         * either. */
+        /* This stream's client may stop reading the response for any length of time, so no write
+         * timeout applies.  Meanwhile the handler is blocked on its output, and reads no more of
+         * the request body.  So restart the timeout for the request body too. */
         stream->input_ms = server->now_ms;
     } else if (server->now_ms - since_ms > timeout_ms) {
         server->stats.timeouts++;

@@ -78,10 +78,10 @@ static bool filter_body(struct connection *connection, size_t added, struct refu
         (chunked && !scan_chunks(connection, added, refusal)))
         return false;
     if (chunked) {
-        /* Do not let evhttp read a chunk's data until the CRLF after it has arrived, so that the
-         * read never empties the input buffer.  If a read empties a buffer, libevent hands over the
-         * whole memory block instead of copying the bytes.  A client could then tie up one block
-         * per one-byte chunk, unseen by the memory limit. */
+        /* Hold a chunk's data back from evhttp until the CRLF after it has arrived.  The trailing
+         * CRLF forces libevent to copy the data into the request's body.  Without it, libevent
+         * would move the data's whole memory block there.  Each one-byte chunk could then tie up a
+         * block, while the memory limit counts only one byte. */
         bool awaits_crlf = connection->chunks.state == CHUNK_DATA_CR;
         connection_let_evhttp_read(connection, !awaits_crlf);
     }

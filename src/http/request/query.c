@@ -25,8 +25,8 @@ static const char *parse_one(struct slice text, struct query *query, unsigned ch
         return "a percent sign in the query must be followed by two hex digits";
     if (memchr(name, '\0', size) != NULL)
         return "the name of a query parameter contains a NUL byte";
-    /* There is room for the NUL.  `space` is as long as the raw query plus one byte, and the
-     * separators '=' and '&' are not copied into it. */
+    /* The NUL fits: it takes the place of the '=' or '&' after the name, which is not copied.
+     * If the query ends with a name, the NUL uses the buffer's one extra byte (query.h). */
     name[size] = '\0';
     parameter->name = (const char *)name;
     *space += size + 1;

@@ -97,8 +97,9 @@ void refuse(struct connection *connection, const struct refusal *refusal)
     bool is_reading_headers = connection->phase == PHASE_HEAD;
     if (is_reading_headers)
         unparsed = slice_of(evbuffer_pullup(in, -1), evbuffer_get_length(in));
-    /* The response to the method HEAD must have no body.  Such a request can be refused only while
-     * its headers are being read, because the server never reads a body for it. */
+    /* If the request's method is HEAD, the response must have no body.  Checking for that method is
+     * needed only while `is_reading_headers`, because the server reads no body for such a
+     * request. */
     bool is_head_request = is_reading_headers && slice_has_prefix(unparsed, slice_text("HEAD "));
     refusal_build_response(connection, refusal, &error);
     if (!refusal_omits_response(refusal, unparsed)) {

@@ -52,7 +52,9 @@ void refusal_build_response(const struct connection *connection, const struct re
                             struct error_response *out);
 /* Returns true if the server should refuse the request by closing its connection or stream, without
  * a response.  That is the case for a temporary error (408 or 429) if the client is a browser's
- * EventSource, which reconnects after a close but gives up for good after an error status.
+ * EventSource, which reconnects after a close but gives up for good after an error status.  The
+ * server cannot send the error as an event in a 200 response either: that would need CORS headers
+ * from the request's handler, which has not run.
  *
  * `headers` is either the request's raw headers, or just the value of its Accept header. */
 bool refusal_omits_response(const struct refusal *refusal, struct slice headers);

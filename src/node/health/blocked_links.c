@@ -15,9 +15,11 @@
 
 #include <inttypes.h>
 
-/* When a large message stalls on a link, the transport reconnects, which usually clears the stall.
- * So a link counts as blocked only after large messages have stalled for longer than
- * raft_commit_timeout. */
+/* Updates each peer's `is_blocked`, and returns true if this node or a peer has a blocked link.
+ *
+ * A link counts as blocked once large messages have stalled on it for longer than
+ * raft_commit_timeout.  A shorter stall is ignored, because the transport reconnects after a stall,
+ * and that usually clears it. */
 bool blocked_links_update(struct node *node)
 {
     bool has_any = false;

@@ -241,11 +241,11 @@ static void log_agreeing_peer(struct peer *peer, raft_index index)
     peer->digest.logged = false;
 }
 
-/* On the leader, sends a digest request to each member that needs one.  The request asks for the
- * hash of the member's state at the log index `d->index`.  After the leader has compared the
- * members' replies, it sends the same request again to announce the result.
+/* On the leader, asks the members for their digests (hashes of their state) at one log index.  The
+ * request message also has fields for the result of comparing the digests.  So once the result is
+ * known, the leader announces it by sending the request again.
  *
- * `is_periodic` is true for the regular resend, which makes up for lost messages. */
+ * If `is_periodic` is true, also repeats earlier requests, in case they were lost. */
 static void send_requests(struct node *node, bool is_periodic)
 {
     const struct digests *d = node->digests;
@@ -415,9 +415,9 @@ void digest_on_request(struct node *node, raft_id from, const struct frame *fram
         return; /* This digest request was delayed, and the leader has since sent a newer one. */
     d->round_term = node->term;
     d->round = frame->request;
-    /* Store the majority's digest in `d->agreed`, to compare it with our own once we have applied
-     * its log index.  But keep the previous one if we have not reached its index yet.  Otherwise a
-     * node that always lags would replace each digest before it could compare it. */
+    /* `d->agreed` is a log index, with the digest that the majority had at that index.  This node
+     * can check its own digest against it only after applying the log that far.  Until then, do not
+     * replace `d->agreed` by a newer one, or a node that always lags would never be checked. */
     if (frame->digest.agreed_index > 0 && d->agreed.index <= statemachine_applied(node->sm)) {
         d->agreed = (struct digest_sample){ frame->digest.agreed_index, frame->digest.agreed };
         d->is_agreed_firsthand = false;

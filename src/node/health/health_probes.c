@@ -123,8 +123,6 @@ void probes_on_report(struct node *node, raft_id from, const struct frame *frame
     blob_unref(roster);
 }
 
-/* Call when the connection to the peer `id` is lost.  Stops this node from basing its timeouts on
- * that peer. */
 void probes_peer_lost(struct node *node, raft_id id)
 {
     struct peer *peer = peers_find(node, id);
@@ -132,14 +130,15 @@ void probes_peer_lost(struct node *node, raft_id id)
         return;
     bool has_witness =
         configs_data_voters(configs_current(node)) < configs_voters(configs_current(node));
-    /* Raft's timeouts are derived from the round-trip time to the nearest majority.  Without
-     * `peer`, a majority may need the witness (a voter without data), which can be much farther
-     * away.  So expire the measured round trip to `peer` now, or the timeouts would stay too
-     * short. */
+    /* Raft's timeouts depend on how long this node needs to reach a majority of the voters.  With
+     * `peer` lost, a majority may need the witness (a voter without data), which can be much
+     * farther away.  So stop using the measured round trip to `peer`, or the timeouts would stay
+     * too short. */
     if (has_witness)
         peer->probe.valid_until_ms = 0;
-    /* This node adds `pause_ms` to its timeouts, in case the peer is only waiting for its disk.  A
-     * disk wait does not close connections, so this failure is real.  Cancel the extra time. */
+    /* This node has added `pause_ms` to its timeouts, in case the peer falls silent during a slow
+     * disk read.  But the connection to the peer has just failed, which a slow disk does not cause.
+     * So drop the extra time. */
     if (peer->report.pause_ms == 0)
         return;
     peer->report.pause_ms = 0;
@@ -312,13 +311,7 @@ uint32_t probes_majority_us(const struct node *node, raft_id id)
     return us > 0 ? us : UINT32_MAX;
 }
 
-/* Sends a status report at once if this node's disk space has changed, or if there is a new leader.
- *
- * A follower sends the report to the leader, which must know the followers' free space before it
- * accepts writes.
- *
- * The leader sends a report only if a write is waiting for space.  That report goes to all
- * followers, and asks them to allocate `wanted_bytes` of disk space for the write. */
+/* Tells other nodes about this node's disk space, if the space or the leader has changed. */
 static void report_space(struct node *node)
 {
     struct probes *probes = node->probes;
@@ -327,10 +320,14 @@ static void report_space(struct node *node)
         return;
     probes->space_changes = space->changes;
     probes->space_leader = node->leader;
-    if (node->role == RAFT_LEADER && space->report.wanted_bytes > 0)
+    if (node->role == RAFT_LEADER && space->report.wanted_bytes > 0) {
+        /* A write is waiting for disk space, so ask all followers to allocate `wanted_bytes`. */
         report_to_all(node, false);
-    else
-        send_report(node, node->leader, false);
+        return;
+    }
+    /* The leader must know each follower's free space before it accepts writes.  On the leader
+     * itself, this call sends nothing. */
+    send_report(node, node->leader, false);
 }
 
 void probes_run(struct node *node)
@@ -358,11 +355,11 @@ void probes_run(struct node *node)
     every_ms = (uint32_t)max_u64(every_ms, CHECK_MIN_MS);
     probes->check_ms = now_ms + every_ms;
     bool campaigns = node->role == RAFT_PRECANDIDATE || node->role == RAFT_CANDIDATE;
-    bool is_outsider = self < 0 && !node->modes.stateless && !node_is_witness(node);
-    /* A node that is being removed can still be a candidate until the removal is committed.  Its
-     * election timeout depends on round-trip times, which it measures by timing the replies to its
-     * status reports.  So an outsider sends reports while it campaigns, and otherwise none. */
-    if (is_outsider && !campaigns)
+    bool is_non_member = self < 0 && !node->modes.stateless && !node_is_witness(node);
+    /* A non-member sends no status reports, unless it is campaigning.  (A node that is being
+     * removed can campaign until its removal is committed.)  A candidate needs the replies to its
+     * reports, to measure the round-trip times on which its election timeout depends. */
+    if (is_non_member && !campaigns)
         return;
     bool measures = self >= 0 && !configs_bootstrapping(node) && !node_is_witness(node);
     /* Measure the links to the peers even if health diagnosis is turned off, because the leader

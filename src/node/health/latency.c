@@ -46,19 +46,20 @@ enum {
      * That leaves time for an election, for the writes queued before the request, and for the
      * request's own commit. */
     REQUEST_TIMEOUT_FACTOR = 8,
-    /* A heuristic for predicting how long a disk read might block the event loop: multiply the
-     * total time of the recent disk waits by this factor.  The factor is large because a read that
-     * normally takes 3 ms can take 300 ms when the disk stalls. */
+    /* A node announces its *pause* to its peers: how long a disk read might block its event loop.
+     * To estimate the pause, the node multiplies the time that it has recently spent waiting for
+     * the disk by this factor.  So 3 ms in the last few seconds predict a pause of 300 ms.  The
+     * factor is large because a disk that stalls can be that much slower than usual. */
     PAUSE_ESTIMATE_FACTOR = 100,
-    /* The upper limit of the pause that is estimated with PAUSE_ESTIMATE_FACTOR.  A node whose
-     * state does not fit into memory always uses this limit, because any read may block on the
-     * disk. */
+    /* The cap on the estimated pause.  A node whose state does not fit into memory always uses the
+     * cap as its estimate, because any read may block on the disk. */
     PAUSE_ESTIMATE_MAX_MS = 700,
-    /* A node warns its peers that a disk read may silence it for some time, called the pause.  A
-     * pause that is shorter than this multiple of the longest recent disk wait is raised to that
-     * multiple. */
+    /* A node announces the larger of two values as its pause: the estimate above, and its longest
+     * recent disk wait times this factor.  PAUSE_ESTIMATE_MAX_MS does not cap the second value. */
     PEAK_WAIT_FACTOR = 4,
-    PAUSE_MAX_MS = 2000, /* The longest pause that a node announces or allows for. */
+    /* The longest pause (time blocked in a disk read) that a node announces.  It also caps the time
+     * that a node adds to its Raft timeouts because of announced pauses. */
+    PAUSE_MAX_MS = 2000,
 };
 
 #define UNKNOWN UINT64_MAX
@@ -69,8 +70,8 @@ struct latency {
     uint64_t peak_write_ms;
     /* The longest time that one loop iteration has recently waited for the disk. */
     uint64_t peak_wait_us;
-    /* The part of the event loop's total disk wait (latency_page_wait_us) that no longer counts as
-     * recent.  decay() raises this value every second, so that old waits fade. */
+    /* The event loop's recent disk wait is its total wait (latency_page_wait_us) minus this value.
+     * decay() raises this value every second, so that old waits fade. */
     uint64_t forgotten_us;
     /* The time of the next run of decay().  That function lets old measurements fade: it reduces
      * `peak_write_ms`, `peak_wait_us` and the total of the recent disk waits. */
@@ -170,8 +171,8 @@ static struct raft_latency measure(const struct node *node, uint64_t now_ms)
     };
 }
 
-/* Once a second, reduces the remembered latency peaks and the total of recent waits by an eighth,
- * so that they halve in about five seconds. */
+/* Once a second, lets old latency measurements fade by an eighth, so that they halve in about five
+ * seconds. */
 static void decay(struct node *node, uint64_t now_ms)
 {
     struct latency *latency = node->latency;
@@ -180,6 +181,7 @@ static void decay(struct node *node, uint64_t now_ms)
     latency->decay_ms = now_ms + REPORT_MS;
     latency->peak_write_ms = latency->peak_write_ms * (SMOOTHING - 1) / SMOOTHING;
     latency->peak_wait_us = latency->peak_wait_us * (SMOOTHING - 1) / SMOOTHING;
+    /* recent_waits_us subtracts `forgotten_us`, so this addition shrinks its result. */
     latency->forgotten_us += recent_waits_us(node) / SMOOTHING;
 }
 
@@ -213,9 +215,10 @@ static void check_disk(struct node *node, uint64_t now_ms)
 {
     struct pending_write oldest = log_writer_oldest(node, now_ms);
     bool committed = oldest.last != 0 && oldest.last <= node->commit;
-    /* `oldest` is this node's oldest unfinished log write.  If its entries are not committed yet, a
-     * majority is taking just as long to write them.  Record that, so that this disk is not blamed
-     * when all disks are slow. */
+    /* If the entries of this node's oldest unfinished write are not committed, then no majority has
+     * finished writing them either.  Record how slow the majority is.  When the entries are
+     * committed later, `limit_ms` is then higher, so this disk does not count as stalled when all
+     * disks are slow. */
     if (!committed)
         note_majority_write_time(node->latency, oldest.age_ms);
     uint64_t limit_ms = stall_timeout_ms(node, node->latency->peak_write_ms);

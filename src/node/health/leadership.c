@@ -50,9 +50,9 @@ static const struct {
      * example because the two nodes share storage.  A member then qualifies as successor only if
      * its health has been unchanged for an election timeout. */
     bool needs_stable_health;
-    /* True if the successor must have working links to a majority of the voters.  An optional
-     * handover, such as one for --leader-priority, is not worth the risk of a badly connected
-     * leader. */
+    /* True if the successor must have working links to a majority of the voters.  Set for optional
+     * handovers, such as for --leader-priority: keeping the current leader is better than getting a
+     * badly connected one. */
     bool needs_majority_links;
 } REASONS[] = {
     [YIELD_REQUESTED] = { .name = "requested", .worst_successor = HEALTH_FULL },
@@ -205,9 +205,8 @@ static raft_id choose_successor(const struct node *node, const struct yield *yie
     uint64_t health[RAFT_MEMBERS_MAX];
     uint32_t n = raft_progress(node->raft, members);
     for (uint32_t i = 0; i < n; i++) {
-        /* A leadership transfer makes its target write a new term to disk.  If a transfer has timed
-         * out, the target may be stuck in that write.  So count a member as down until it answers
-         * again. */
+        /* A failed leadership transfer may have left members stuck in writing the new term to disk.
+         * So count a peer as down if it has not answered since the failure. */
         health[i] = is_silent_since_failed_transfer(node, &members[i])
                         ? HEALTH_DOWN
                         : health_of(node, members[i].id);
@@ -217,9 +216,12 @@ static raft_id choose_successor(const struct node *node, const struct yield *yie
         if (best == NULL || is_better(rank_of(node, &members[i]), rank_of(node, best)))
             best = &members[i];
     }
-    /* Choose nobody unless a majority is neither hung nor down.  Each further transfer could leave
-     * one more voter stuck on its disk. */
-    bool can_vote = raft_majority_bound(node->raft, health) < HEALTH_HUNG;
+    uint64_t majority_health = raft_majority_bound(node->raft, health);
+    /* A majority can vote only if the health of each of its members is better than HEALTH_HUNG. */
+    bool can_vote = majority_health < HEALTH_HUNG;
+    /* Choose nobody unless a majority can vote.  The successor would lose the election, and the
+     * attempt has a risk: the successor must write a new term to disk, and is stuck if that write
+     * stalls.  This leader may need that voter for its own majority. */
     return best != NULL && can_vote ? best->id : 0;
 }
 
@@ -288,8 +290,10 @@ static bool is_unfit_due_to_links(struct node *node)
     struct backoff *backoff = &node->leadership->step_down;
     if (!blocked_links_update(node) || !blocked_has_successor(node))
         return false;
-    /* Let the better connected voter campaign first.  That voter may be unable to win, so a
-     * follower holds back for only one election timeout after losing its leader. */
+    /* Let the better connected voter campaign first: stay unfit until this node has been without a
+     * leader for one election timeout.  After that, this node must campaign too, because the other
+     * voter may be unable to win.  Its log may be behind, and a witness (a voter without data)
+     * would then refuse to vote for it. */
     if (node->role != RAFT_LEADER)
         return has_or_just_had_leader(node);
     /* If this node keeps being re-elected, it waits longer each time before it steps down again. */

@@ -107,10 +107,11 @@ enum health health_of_majority(const struct node *node, const struct raft_member
 static bool was_heard_since(const struct node *node, const struct peer *peer, uint64_t since_ms)
 {
     for (const struct peer *other = node->peers; other < node->peers + node->n_peers; other++) {
-        /* A status report lists the peers that its sender can reach.  Reports arrive only
-         * periodically, so trust the list until the report expires. */
-        if (!other->member || other->report_valid_until_ms <= since_ms)
+        /* Ignore the last status report from `other` if it was already outdated at `since_ms`. */
+        bool had_report_expired = other->report_valid_until_ms <= since_ms;
+        if (!other->member || had_report_expired)
             continue;
+        /* If `other` reports a round-trip time to `peer`, then `peer` has answered `other`. */
         bool reaches_peer = measured_round_trip_us(&other->report.measured, peer->id) > 0;
         if (reaches_peer)
             return true;
@@ -166,8 +167,8 @@ static void update_record(struct node *node, struct peer *peer, uint64_t now_ms)
         record->verdict_ms = now_ms;
     record->verdict = verdict;
     count_down_time(node, peer, now_ms);
-    /* Repeat this check each time the leader wakes up to send heartbeats.  With a delay of a full
-     * interval, a slightly early wakeup would skip the check, so use half an interval. */
+    /* The next check should run when the leader wakes up for its next heartbeat.  That wakeup can
+     * come slightly early, so make the check due after only half of `heartbeat_ms`. */
     record->check_ms = now_ms + node->config.heartbeat_ms / 2;
 }
 

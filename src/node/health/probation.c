@@ -59,8 +59,9 @@ void probation_on_write(struct node *node)
     uint64_t now_ms = node_now(node);
     uint64_t write_ms = log_writer_latest_ms(node, now_ms);
     bool is_recovering = p->fast_writes_needed > 0;
-    /* Even a healthy disk is sometimes slower than the majority.  So apply that stricter test only
-     * while the disk is recovering from a fault. */
+    /* A write that is slower than the majority's writes counts as slow only while this disk is
+     * recovering from a fault.  Healthy disks have such writes too, and would otherwise be taken
+     * for faulty. */
     bool is_slow = latency_is_near_stall(node, write_ms) ||
                    (is_recovering && is_slower_than_majority(node, write_ms));
     p->fast_writes_needed =

@@ -13,9 +13,9 @@
 enum { PREFERRED_AFTER_MS = 10 * 1000 };
 
 void probation_start(struct node *node);
-/* Updates node->best_reportable_health, the best health that this node may report.  After a fault,
- * the value stays at HEALTH_FULL or HEALTH_SLOW until the disk has proved to be fine again.  If a
- * slow disk is now idle, starts a test write to measure its speed. */
+/* Updates node->best_reportable_health.  After a disk fault, that field makes the node keep
+ * reporting its disk as full or slow, until the disk has proved to be fine again.  If a slow disk
+ * is now idle, starts a test write to measure its speed. */
 void probation_run(struct node *node);
 /* Call whenever a write of the log has finished, to judge the speed of the disk. */
 void probation_on_write(struct node *node);

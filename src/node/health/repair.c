@@ -1,7 +1,7 @@
 /* repair.c - tracks the repair of a damaged state (the key-value data), which is done by fetching a
  * snapshot from another member.
  *
- * After log compaction, only the state records who the members are.  A node that has lost its state
+ * After log compaction, the member list exists only in the state.  A node that has lost its state
  * must not fall back to the cluster's initial members: the initial and the current members could
  * each elect a leader of their own.  Instead the node runs without a configuration, and knows only
  * the addresses at which to ask for a snapshot (snapshot_fetch.c).
@@ -198,10 +198,11 @@ void repair_start(struct node *node)
     node->auth_enabled = node->repair->saved_auth;
     node->repair->in_progress = true;
     node->repair->is_replacement = node->state->discarded;
-    /* Record in the log's `meta` table that a repair has begun.  Without this record, a node that
-     * restarts just after installing the snapshot could serve clients before it has caught up.
-     * There is no need to wait for the write: the installation waits for a later log write, and log
-     * writes finish in order. */
+    /* Record on disk that a repair has begun.  Otherwise a node that restarts just after installing
+     * the snapshot would find an intact state, and serve clients before it has caught up.
+     *
+     * There is no need to wait for this write.  The log writer finishes its writes in order, and
+     * the snapshot is installed only after a later write of the log writer has finished. */
     save_progress(node, node->repair->completed, node->state->discarded ? REPLACING : IN_PROGRESS);
     log_warn("repairing the state from another member; until then this node serves no clients",
              "peers=%u log_first_index=%" PRIu64, node->n_peers, raft_first_index(node->raft));

@@ -64,8 +64,7 @@ static bool has_blocked_link(const struct node *node)
                                  blocked_from_majority(node, node->leader));
 }
 
-/* Returns true if this node's state was last known to be up to date (`node->fresh_ms`) too long
- * ago.
+/* Returns true if too much time has passed since this node last knew its state to be up to date.
  *
  * This check catches any fault that keeps committed entries from being applied here, such as a link
  * that works in only one direction. */

@@ -26,11 +26,14 @@ struct dead_facts {
         raft_id id;
         bool is_voter, is_witness;
         /* True for a learner that an operator has added in advance, and whose node has not joined
-         * yet.  Such a learner never counts as dead, however long it is down. */
+         * yet.  Such a learner never counts as dead, however long it is down.  learner_promotion.c
+         * removes it after a separate timeout. */
         bool has_never_joined;
         bool is_ready;    /* True for a learner that the leader would promote now. */
         raft_id replaces; /* The member that this learner was asked to replace, or 0. */
-        /* How long this member has been unreachable for all other members, or 0 if it is up. */
+        /* How long no other member has been able to reach this one, or 0 if it is up.  The true
+         * downtime can be longer, for example because each new leader counts from 0
+         * (health_down_ms). */
         uint64_t down_ms;
     } at[MEMBERS_MAX];
 };

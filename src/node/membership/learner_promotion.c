@@ -35,8 +35,8 @@ struct promotion {
      * `test_index`.  After `test_expires_ms`, the check starts over with a newer entry. */
     raft_index test_index;
     uint64_t test_expires_ms;
-    /* The dead voter for which "stays until a new member joins" was last logged, or 0.  Keeps that
-     * message from being repeated. */
+    /* The id of a dead voter that the leader has decided not to remove yet, or 0.  The id is
+     * remembered so that the decision is logged only once. */
     raft_id logged_dead_voter;
 };
 
@@ -99,8 +99,9 @@ static bool remove_dead_member(struct node *node, struct plan *plan)
 
 /* Returns true if the learner `id` has never connected, and its time to do so is over.
  *
- * The Raft core knows only whether the learner has answered the current leader.  But a learner
- * whose name is in the state (statemachine_member) has connected to an earlier leader. */
+ * "Never connected" takes two tests.  `last_contact` shows whether the learner has answered the
+ * current leader.  A record in the state (statemachine_member) shows that it has connected to an
+ * earlier leader. */
 static bool is_overdue(const struct node *node, raft_id id)
 {
     struct raft_progress progress;
@@ -162,7 +163,8 @@ uint64_t promotion_deadline(const struct node *node)
     if (node->role != RAFT_LEADER || !modes_can_begin_background_work(node))
         return UINT64_MAX;
     bool has_learners = configs_voters(current) < current->members.n;
-    /* Without learners, only --remove-dead-after has work to do.  That work needs no timer, because
-     * the leader wakes up for each heartbeat anyway. */
+    /* The periodic check at `next_ms` both promotes learners and removes dead members.  Only a
+     * promotion is urgent enough to wake the leader.  A removal can wait until the leader next
+     * wakes up for a heartbeat. */
     return has_learners ? node->promotion->next_ms : UINT64_MAX;
 }

@@ -90,15 +90,15 @@ void receipt_send(struct node *node, const struct raft_msg *reply)
     peers_send(node, reply->to, LANE_BULK, true, &frame);
 }
 
-/* Returns the highest index that this node can have acknowledged in `term`, unless it has lost
- * data.  A receipt (a signed acknowledgement) for a higher index proves such a loss. */
-static raft_index receipt_bound(const struct node *node, raft_term term)
+/* Returns how far this node's log has got in `term`, according to the data that the node has now.
+ * If the node once signed an acknowledgement for a higher index, it has lost data since. */
+static raft_index highest_known_index(const struct node *node, raft_term term)
 {
     if (!node_is_witness(node))
         return raft_last_index(node->raft);
-    /* A witness has no log, and its last index rises with the leader's heartbeats.  That index
-     * would look correct even after the witness has lost data.  So use `highest`, which starts at
-     * the position on disk, and rises only when this node acknowledges entries. */
+    /* A witness stores no entries, only the index and term of the last one.  Its raft_last_index
+     * rises with the leader's heartbeats, which would hide a loss of data.  So use `highest`, which
+     * is read from disk at startup, and rises only when this node acknowledges entries. */
     return node->receipts->highest.term == term ? node->receipts->highest.index : 0;
 }
 
@@ -124,9 +124,10 @@ static void load_or_create_key(struct node *node)
         node->receipts->is_key_saved = true;
         return;
     }
-    /* Save the new key at once, so that every copy of the data directory contains it.  A node that
-     * is restarted from an old copy needs the key to recognize its own later acknowledgements,
-     * which the leader sends back to it.  They show the node that it has lost entries. */
+    /* There is no key yet, so take the random bytes in `config.secret`.  Save the key at once, so
+     * that every copy of the data directory has it.  If the node restarts from an old copy, the
+     * leader sends back the last acknowledgement that the node has signed.  The node needs the same
+     * key to verify that signature, and so to detect that it has lost entries. */
     hex_encode(slice_of(node->config.secret, DIRECTORY_KEY_SIZE), text);
     log_writer_save_row(node, DIRECTORY_KEY_ROW, text);
 }
@@ -205,7 +206,7 @@ static void keep_receipt(struct peer *peer, const struct frame *frame)
 void lost_on_receipt(struct node *node, raft_id from, const struct frame *frame)
 {
     raft_term term = frame->acknowledged.term;
-    raft_index last = receipt_bound(node, term);
+    raft_index last = highest_known_index(node, term);
     raft_index index = frame->acknowledged.index;
     if (node->role == RAFT_LEADER && term == node->term) {
         keep_receipt(peers_find(node, from), frame);

@@ -91,16 +91,16 @@ static enum err check_health_of_majority(const struct node *node, struct plan *p
 }
 
 /* Tests the members' disks before a membership change, by appending a no-op entry.  A member with a
- * broken disk may still answer heartbeats, but cannot acknowledge the no-op.  That is true even of
- * a witness.
+ * broken disk, even a witness, may still answer heartbeats, but cannot acknowledge the no-op.
  *
- * Only an entry at or after `test_index` counts as a test.  Earlier entries were appended before
- * the change was requested. */
+ * `test_index` is the lowest log index at which an entry is recent enough to serve as the test. */
 void plan_append_noop(struct node *node, raft_index test_index)
 {
     static const enum raft_kind noop = RAFT_NOOP;
+    /* A recent configuration entry can serve as the test in place of a no-op. */
     raft_index last = raft_last_noop_or_config(node->raft);
     bool lacks_test_entry = last < test_index;
+    /* Do not pile up no-ops behind an uncommitted one, or behind queued log writes. */
     bool has_backlog = node->commit < last || node->n_log_writes > 1;
     if (lacks_test_entry && !has_backlog)
         core_step(node, &(struct raft_event){ .type = RAFT_PROPOSE, .propose = { &noop, 1 } },
@@ -136,9 +136,9 @@ bool plan_is_promotable(const struct node *node, raft_id id)
 {
     if (health_of(node, id) > HEALTH_FULL)
         return false;
-    /* `charged` is a running total: every write since the cluster's creation has added its
-     * worst-case size.  The learner has enough disk space until that total reaches
-     * `charge_limit`. */
+    /* A learner must store everything that the cluster has written.  `charged` is a running total
+     * of the worst-case bytes of all those writes.  The learner reports its disk space as
+     * `charge_limit`: the highest such total for which it has room. */
     uint64_t charged = statemachine_account(node->sm).durable.charged;
     return peers_find(node, id)->report.space.charge_limit >= charged;
 }
@@ -313,11 +313,9 @@ static enum err resolve_address_conflict(struct node *node, struct plan *plan,
     return OK;
 }
 
-/* Returns the index in `c` of a learner that was already added for the joining node, or -1 if there
- * is none.  The learner must have the node's Raft address, and be one of two kinds:
- *   - An earlier attempt of this join request added it.  It then has the node's incarnation
- *     (the random id of the node's data directory).
- *   - An operator added it in advance.  It then has no incarnation, and has never answered. */
+/* `change` is a request to join the cluster.  Returns the index in `c` of a learner that was
+ * already added for the joiner, or -1 if there is none.  Skips the member `replaces`, which the
+ * joiner is to replace. */
 static int find_learner_for_joiner(const struct node *node, const struct configuration *c,
                                    const struct member_change *change, raft_id replaces)
 {
@@ -325,8 +323,13 @@ static int find_learner_for_joiner(const struct node *node, const struct configu
         const struct raft_member *at = &c->members.at[i];
         if (at->voter || at->id == replaces || strcmp(c->raft_addr[i], change->raft_addr) != 0)
             continue;
-        if (at->incarnation == change->incarnation ||
-            (at->incarnation == 0 && progress_of(node, at->id).last_contact == 0))
+        /* An incarnation is the random id of a data directory. */
+        bool was_added_by_earlier_attempt = at->incarnation == change->incarnation;
+        if (was_added_by_earlier_attempt)
+            return (int)i;
+        /* A learner that an operator added in advance has no incarnation, and has never
+         * answered. */
+        if (at->incarnation == 0 && progress_of(node, at->id).last_contact == 0)
             return (int)i;
     }
     return -1;
@@ -360,8 +363,8 @@ static enum err add(struct node *node, struct plan *plan, const struct member_ch
         claim_learner(plan, existing, change, replaces);
         return OK;
     }
-    /* The new member needs a free slot even if it replaces a member, because the joint
-     * configuration lists both. */
+    /* The new member needs a free slot even if it replaces a member, because the configuration
+     * lists both until the replacement is complete. */
     if (c->members.n == MEMBERS_MAX)
         return refuse(plan, ERR_TOO_LARGE, "a cluster has at most %d members: remove one first",
                       MEMBERS_MAX);

@@ -27,12 +27,14 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Prefixes for a refusal, the text that tells a peer why its message was rejected. */
+/* A *refusal* is the text that tells a peer why its message was rejected.  These prefixes mark the
+ * kinds of refusal. */
 static const char REPLACED[] = REFUSAL_REPLACED, REMOVED[] = REFUSAL_REMOVED,
                   RECOVERED[] = "recovered", STILL_LISTED[] = REFUSAL_STILL_LISTED;
 
 /* Writes to `why` the reason for refusing a peer that belongs to this node's former cluster.  This
- * node left that cluster through `holdfast recover`. */
+ * node left that cluster through `holdfast recover`.  Both nodes log a refusal, so its text must
+ * make clear which node it is about. */
 static void refuse_former(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
@@ -68,10 +70,9 @@ static bool has_other_incarnation(const struct node *node, const struct envelope
 }
 
 /* Returns true if the log's newest configuration lists `raft_addr` as the address of a voter other
- * than this node.
- *
- * Callers use this to detect that a sender has taken over a voter's address.  No sender can have
- * taken over this node's address, because this node still runs there. */
+ * than this node.  A node of another cluster at such an address may have taken that voter's place.
+ * One that reports this node's own address is merely misconfigured: for example, both may call
+ * themselves "localhost". */
 static bool is_logged_address_of_other_voter(const struct node *node, const char *raft_addr)
 {
     const struct configuration *current = configs_current(node);
@@ -104,9 +105,10 @@ static struct peer *add_unknown_peer(struct node *node, const struct envelope *e
 static void refuse_cluster(struct node *node, const struct envelope *envelope, char *why)
 {
     const struct identity *own = &node->config.identity;
-    /* This node may have lost its disk and founded a one-node cluster by accident, while it really
-     * belongs to the sender's cluster.  Greet the sender to find out: if so, the sender answers
-     * with REFUSAL_STILL_LISTED. */
+    /* This node may have lost its disk, and then founded a one-node cluster by accident, while it
+     * really belongs to the sender's cluster.  To find out, send the sender an empty message
+     * (peers_greet, which add_unknown_peer also calls).  The sender will reject the message, and
+     * say whether its cluster still lists this node. */
     if (refusals_is_lone_founder(node) && peers_find(node, envelope->from) != NULL)
         peers_greet(node, envelope->from);
     else if (refusals_is_lone_founder(node))
@@ -235,7 +237,7 @@ enum verdict identity_check(struct node *node, const struct envelope *envelope, 
     }
     /* Accept a sender even if it is missing from our configuration.  The sender may be the leader
      * of a later configuration (Raft thesis, section 4.1).  It may also be a removed member, but
-     * Raft tolerates messages from removed members. */
+     * Raft tolerates messages from removed members (case B10 in docs/internals/TESTING.md). */
     struct peer *peer = peers_find(node, envelope->from);
     if (peer == NULL)
         peer = add_unknown_peer(node, envelope);

@@ -117,8 +117,10 @@ enum refusal_outcome refusals_evaluate(struct node *node, raft_id by, const char
     /* After the loss of its disk, this node would either have no data, or would have founded a
      * one-node cluster by mistake. */
     bool may_have_lost_disk = is_founder || is_empty;
-    /* After `holdfast recover` or `restore`, it is normal that the old cluster still lists this
-     * node as a member.  So ignore that refusal unless this node may have lost its disk. */
+    /* `says_still_listed` means that the peer is in another cluster, which lists this node as a
+     * member.  That is harmless if this node has left that cluster through `holdfast recover` or
+     * `restore`.  But if this node may have lost its disk, it may be an empty replacement of the
+     * listed member. */
     bool says_replaced = says_other_directory || (says_still_listed && may_have_lost_disk);
     if (peer == NULL || !(says_removed || says_replaced))
         return REFUSAL_IGNORED;

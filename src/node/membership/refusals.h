@@ -49,8 +49,9 @@ void refusals_run(struct node *node);
 
 /* Whether this node has founded an empty cluster alone, and is still that cluster's only member. */
 bool refusals_is_lone_founder(const struct node *node);
-/* Returns true if `cluster` is the hash of the ids of this node's configured initial members.  A
- * cluster gets that id if those members start it empty, rather than from a backup. */
+/* A cluster that starts empty computes its id from the ids of its initial members.  Returns true if
+ * `cluster` is the id that results from the initial members in this node's settings.  A cluster
+ * that starts from a backup has a different id. */
 bool refusals_is_fresh_cluster_id(const struct node *node, uint64_t cluster);
 
 #endif

@@ -35,8 +35,8 @@ struct split {
      * from serving clients; see split_guard.h).  When the node measures how long it has had no
      * leader, it ignores the time before this moment. */
     uint64_t counting_from_ms;
-    /* The time since which this node has had a leader, or 0 if it has none.  A change of leader
-     * resets this time only if the node is without a leader for node_election_ms(). */
+    /* The time since which our cluster has had a leader, ignoring gaps that are shorter than
+     * node_election_ms().  0 before the first leader, and during a longer gap. */
     uint64_t serving_since_ms;
     /* A copy of our cluster that an operator restored or recovered for practice, while our cluster
      * kept serving.  The copy has not replaced our cluster, so this node keeps serving when it
@@ -47,9 +47,9 @@ struct split {
      * cluster. */
     struct other_cluster other;
     uint64_t other_ms; /* The time of the last contact with `other`, or 0 if there has been none. */
-    /* The address of one of our voters, if a newer (restored or recovered) copy of our cluster has
-     * answered there instead.  Otherwise "".  Cleared once our own cluster has proved to be still
-     * in use. */
+    /* The address at which this node has found a newer cluster, one that was restored or recovered
+     * from our cluster's data.  "" if it has found none.  Reset to "" when this node decides to
+     * keep serving anyway. */
     char newer_addr[ADDRESS_MAX + 1];
     struct lineage newer_lineage;
     uint64_t newer_found_ms; /* When the cluster in `newer_lineage` first answered. */
@@ -60,10 +60,10 @@ struct split {
      * its cluster running.  If the node has restarted since then, this is the time of the
      * restart. */
     uint64_t fenced_ms;
-    /* The time of the last answer from a newer cluster, that is, a cluster that was restored or
+    /* The time of the last answer, at any address, from a newer cluster: one that was restored or
      * recovered from this cluster's data.  Until the first answer, this is the time at which this
      * process started. */
-    uint64_t newer_answer_us;
+    uint64_t newer_last_heard_us;
 };
 
 static void note_other(struct node *node, const char *raft_addr, bool is_newer)
@@ -81,7 +81,8 @@ const struct other_cluster *split_other_cluster(const struct node *node)
         return &split->other;
     if (split->other_ms == 0 || node_now(node) >= split->other_ms + REFUSAL_VALID_MS)
         return NULL;
-    /* If one of our own peers has taken the address back, the other cluster is gone. */
+    /* The other cluster is gone if one of our own peers has since been heard from at
+     * `other.raft_addr`. */
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
         if (peer->last_contact_ms > split->other_ms &&
             strcmp(peer->raft_addr, split->other.raft_addr) == 0)
@@ -150,7 +151,7 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
             "raft_addr=%s see=\"holdfast doctor\"", peer->raft_addr);
     split->is_logged = true;
     note_other(node, peer->raft_addr, true);
-    split->newer_answer_us = node_now_us(node);
+    split->newer_last_heard_us = node_now_us(node);
     if (node->modes.fenced || theirs.founded_ms == split->drill.founded_ms)
         return;
     if (split->newer_addr[0] == '\0')
@@ -160,17 +161,19 @@ void split_on_refused(struct node *node, raft_id by, const char *why)
     split_run(node);
 }
 
-/* Returns true if our cluster has served without a break since before the newer cluster was
- * founded.  There was then no outage to recover from, so the operator was only rehearsing a
- * recovery.  Call only while our cluster is serving. */
+/* Returns true if the operator created the newer cluster as a drill, that is, only to practise
+ * `holdfast recover` or `restore`.  A real recovery follows an outage, so it was a drill if our
+ * cluster has served without a break since before the newer one was created.
+ *
+ * Call only while our cluster is serving. */
 static bool is_drill(const struct node *node)
 {
     const struct split *split = node->split;
     uint64_t served_for_ms = saturating_sub(node_now(node), split->serving_since_ms);
     uint64_t serving_since_wall_ms = node->host.wall_ms(node->host.arg) - served_for_ms;
-    /* `founded_ms` comes from another machine's clock.  If the clocks disagree, a real recovery can
-     * pass as a rehearsal, and both clusters keep serving.  That case is not silent: the node still
-     * raises the alarm about a second cluster. */
+    /* `founded_ms` is the time at which the newer cluster was created, by another machine's clock.
+     * If the clocks disagree, this node may mistake a real recovery for a drill, and keep serving.
+     * It still raises the alarm about a second cluster then. */
     return serving_since_wall_ms < split->newer_lineage.founded_ms;
 }
 
@@ -221,9 +224,10 @@ static void end_fence(struct node *node, const char *reason)
 static bool has_voter_returned(const struct node *node)
 {
     const struct split *split = node->split;
-    /* The fence must stay while the newer cluster still answers at any voter's address.  So the
-     * voter's return counts only once the newer cluster has been silent for an election timeout. */
-    uint64_t silent_from_us = split->newer_answer_us + 1000 * node_election_ms(node);
+    /* One returned voter does not prove that the newer cluster is gone, because that cluster may
+     * still run at other addresses.  So count an answer from `newer_addr` only after the newer
+     * cluster has been silent for node_election_ms(). */
+    uint64_t silent_from_us = split->newer_last_heard_us + 1000 * node_election_ms(node);
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
         if (strcmp(peer->raft_addr, split->newer_addr) == 0 &&
             is_voter_at_configured_address(node, peer)) {
@@ -260,10 +264,10 @@ static void review_fence(struct node *node)
         node->split->newer_addr[0] = '\0';
         node->modes.abstains = false;
     } else if (does_majority_serve(node)) {
-        /* A majority serves with or without this node, so following its leader is harmless.  But if
-         * that leader fails, this node's vote could revive a cluster that the operator has
-         * replaced.  So leave `modes.abstains` set until this node has seen a stable leader
-         * itself. */
+        /* Our cluster serves with or without this node, so let the node serve too.  But leave
+         * `modes.abstains` set, so that the node does not vote yet.  If our leader failed now, the
+         * node's vote could revive our cluster next to the newer one that has replaced it.
+         * split_run decides when the node may vote again (docs/internals/MEMBERSHIP.md). */
         end_fence(node, "a majority of the voters serves without it");
     }
 }
@@ -293,15 +297,18 @@ void split_run(struct node *node)
         split->serving_since_ms = now_ms;
     if (split->newer_addr[0] == '\0')
         return;
-    /* This node may keep voting only if our cluster is still in use.  Having a leader does not
-     * prove that: the members of a replaced cluster also elect one when they return from an outage.
-     * So the leader must have lasted for `election_ms`, long enough for clients to depend on it, or
-     * the newer cluster must be only a rehearsal. */
+    /* A newer cluster has replaced ours, so this node stops voting, with two exceptions:
+     *   - Our cluster has had a leader for `election_ms`, so clients may already be using it.  A
+     *     shorter time is not enough: our members may have restarted and elected a leader just
+     *     before they found the newer cluster.
+     *   - Our cluster has been serving since before the newer one was created (is_drill).  The
+     *     operator was then only practising a recovery. */
     bool has_lasted = split->serving_since_ms != 0 &&
                       (had_leader_ms >= split->serving_since_ms + election_ms || is_drill(node));
     node->modes.abstains = !has_lasted;
-    /* This node needs up to `election_ms` to notice a dead leader.  So after finding the newer
-     * cluster, wait that long before trusting `node->leader`. */
+    /* `node->leader` can still name a leader for up to `election_ms` after that leader has died.
+     * So wait that long, to be sure that our leader was alive when this node found the newer
+     * cluster. */
     bool is_leader_confirmed = node->leader != 0 && now_ms >= split->newer_found_ms + election_ms;
     if (is_overdue || (node->role == RAFT_LEADER && !has_lasted)) {
         log_writer_save_row(node, SUPERSEDED_ROW, split->newer_addr);
@@ -316,7 +323,7 @@ void split_start(struct node *node)
     struct split *split = node->split = memory_new(sizeof *split);
     char text[META_TEXT_MAX];
     split->counting_from_ms = node_now(node);
-    split->newer_answer_us = node_now_us(node);
+    split->newer_last_heard_us = node_now_us(node);
     if (node->log->ops->meta_get(node->log, DRILL_ROW, text) == OK)
         (void)lineage_parse(text, &split->drill);
     if (node->log->ops->meta_get(node->log, SUPERSEDED_ROW, text) != OK || text[0] == '\0')

@@ -2,23 +2,23 @@
  *
  * `holdfast recover` and `holdfast restore` create a new cluster while the members of the old one
  * are unreachable.  If a majority of the old members came back, both clusters would accept writes
- * and grant the same locks.  To prevent that, an old member *fences* itself: it keeps running, but
- * neither votes nor serves clients.
+ * and grant the same locks.  To prevent that, an old member can *fence* itself: it keeps running,
+ * but neither votes nor serves clients.
  *
- * An old member finds the new cluster when it connects to an old voter's address, and a node of the
- * new cluster answers.
+ * The new cluster often reuses the addresses of the old voters.  An old member then finds the new
+ * cluster when it tries to connect to one of those voters.
  *
  * A member that has found the new cluster raises an alarm, and follows the first rule that applies.
  * T is the longest time that an election may take.
  *
- *   1. The old cluster has kept serving since before the recovery.  With no outage to recover from,
- *      the operator was only rehearsing (a *drill*).  The member carries on.
- *   2. The old cluster has had a leader for at least T.  Clients may already depend on it, so the
- *      member carries on.  Both clusters then serve until the operator stops one.
- *   3. The old cluster has had no leader for at least T.  The member fences itself.
- *   4. The member is the old cluster's newly elected leader.  It fences itself, so that its
- *      followers do not come to apply rule 2.
- *   5. Otherwise the member stops voting, and waits until one of the rules above applies.
+ *   1. If the old cluster has kept serving since before the recovery, keep serving.  There was no
+ *      outage, so the operator was only practising a recovery (a *drill*).
+ *   2. If the old cluster has had a leader for at least T, keep serving, because clients may
+ *      already depend on it.  Both clusters then serve until the operator stops one.
+ *   3. If the old cluster has had no leader for at least T, fence.
+ *   4. If this member has just been elected leader, fence.  By staying leader for T, it would bring
+ *      the old cluster back into service under rule 2.
+ *   5. In all other cases, stop voting, and wait until one of the rules above applies.
  *
  * docs/internals/MEMBERSHIP.md ("After a recovery or restore") gives the reasons, and says how a
  * fence ends. */
@@ -34,16 +34,17 @@
 /* Call at startup.  Restores `modes.fenced` from disk: a node that has stopped serving because a
  * newer cluster replaced its cluster must not serve again just because it has restarted. */
 void split_start(struct node *node);
-/* Decides whether this node stops or resumes serving because of a restored or recovered copy of its
- * cluster.  Call at least once a second. */
+/* Stops this node from serving if a restored or recovered cluster has replaced this node's cluster,
+ * because the two clusters must not both accept writes.  Lets the node resume if the other members
+ * show that the old cluster is still running.  Call at least once a second. */
 void split_run(struct node *node);
 
 /* Call when this node refuses a peer because the peer belongs to another cluster.  `why` is the
  * message for the peer, in a buffer of REFUSAL_MAX bytes.
  *
- * If `holdfast recover` or `holdfast restore` created our cluster, appends to `why` when that
- * happened, and the id of the original cluster from which ours descends.  The peer can then tell
- * whether our cluster has replaced its own. */
+ * If `holdfast recover` or `holdfast restore` created our cluster, appends two facts to `why`: the
+ * time of that creation, and the id of the original cluster from which ours descends.  The peer can
+ * then tell whether our cluster has replaced its own. */
 void split_refuse(struct node *node, const struct envelope *envelope, char *why);
 /* Call when the peer `by` has refused a message of this node.  `why` is the text of the refusal.
  *

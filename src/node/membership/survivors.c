@@ -36,9 +36,10 @@ struct survivors {
 
 /* ---- has another cluster taken over the address of one of this node's voters? */
 
-/* Returns true if this node currently uses `raft_addr` to reach a voter.  The log may not have
- * confirmed that address yet.  That is acceptable, because the result only decides whether to warn
- * the operator of a second cluster. */
+/* Returns true if this node currently uses `raft_addr` to reach a voter.
+ *
+ * This node may have taken that address from an incoming message, without confirmation by the log.
+ * That is safe here: a wrong address can at worst cause a false alarm about a second cluster. */
 static bool is_current_address_of_voter(const struct node *node, const char *raft_addr)
 {
     for (const struct peer *peer = node->peers; peer != node->peers + node->n_peers; peer++)
@@ -73,8 +74,8 @@ static bool belongs_to_rival_cluster(const struct node *node, const struct occup
      * Tell the operator, who must first remove this node's old data. */
     if (occupant->bootstrapping)
         return is_restored_or_recovered;
-    /* Do not report an occupant that has no leader.  It may be a single wiped or removed node
-     * rather than a cluster. */
+    /* Do not report a node without a leader as a second cluster.  It may be just a single node that
+     * was wiped or removed. */
     if (!occupant->has_leader)
         return false;
     bool has_other_id = occupant->cluster != node->config.identity.cluster;
@@ -150,8 +151,7 @@ static bool has_heard_member_at(const struct node *node, const char *raft_addr, 
     return false;
 }
 
-/* `report` says that a cluster other than ours runs at some address.  Returns true if the report
- * has expired, or if one of our own members has since been heard from at that address. */
+/* Returns true if `report` has expired, or if the other cluster that it describes is gone. */
 static bool is_obsolete(const struct node *node, const struct survivor_report *report)
 {
     const struct survivor *survivor = &report->survivor;
@@ -159,6 +159,8 @@ static bool is_obsolete(const struct node *node, const struct survivor_report *r
         is_this_node(node, survivor) ? survivor->rival_addr : survivor->raft_addr;
     if (node_now(node) >= report->noted_ms + REFUSAL_VALID_MS)
         return true;
+    /* The report says that a second cluster runs at `other_cluster_addr`.  That is no longer true
+     * if one of our own members has been heard at that address since. */
     bool is_member_back = has_heard_member_at(node, other_cluster_addr, report->noted_ms);
     /* While bootstrapping, this node can mistake a node of another cluster for one of its own
      * members.  So do not trust `is_member_back` until bootstrapping is over. */

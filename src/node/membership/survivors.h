@@ -23,12 +23,12 @@
 
 #include <holdfast/node.h>
 
-/* Call regularly.  Discards outdated reports about survivors.  Logs a message if that ends the
- * alarm `split`. */
+/* Call regularly.  Forgets each survivor's report once it has expired, or once the second cluster
+ * is gone.  Logs a message when that ends the alarm `split`. */
 void survivors_run(struct node *node);
-/* Returns true if this node should raise the alarm `split`: a new cluster has a leader, although a
- * member of an earlier cluster at the same addresses still runs with the old data.  This node may
- * belong to either cluster. */
+/* Returns true if this node should raise the alarm `split`: a new cluster has elected a leader,
+ * although a member of the old cluster still runs with the old data.  Nodes of both clusters raise
+ * the alarm. */
 bool survivors_alarm_is_due(const struct node *node);
 /* Lists the known survivors: the nodes that still have the old data after the other voters have
  * formed a new cluster without them.  `out` must have MEMBERS_MAX elements.  Returns the number of

@@ -59,10 +59,10 @@ struct applying {
     /* The time from which --flush-interval counts.  The timer restarts when a flush ends.  It also
      * restarts when a change is applied while no other change is waiting for a flush. */
     uint64_t flush_timer_start_ms;
-    /* A rate limiter for an idle node's flushes of less than SMALL_FLUSH_BYTES.  Each such flush
-     * adds one --flush-interval to this timestamp.  The next one must wait until the timestamp is
-     * at most SMALL_FLUSH_BURST - 1 intervals in the future. */
-    uint64_t small_flush_limiter_ms;
+    /* Limits the rate of an idle node's small flushes, as a token bucket.  The bucket holds
+     * SMALL_FLUSH_BURST tokens, and regains one per --flush-interval.  This field is the time at
+     * which the bucket will be full again. */
+    uint64_t small_flush_bucket_full_ms;
     /* The flush in progress, or NULL.  It contains the changes of the entries up to `job_applied`.
      * The job is passed to the writer thread only once the local log has those entries on disk, and
      * `submitted` is then set. */
@@ -220,7 +220,7 @@ static uint64_t idle_deadline(const struct node *node)
     if (!is_flush_small(node))
         return idle_ms;
     uint64_t burst_ms = (SMALL_FLUSH_BURST - 1) * interval_ms;
-    uint64_t allowed_ms = saturating_sub(applying->small_flush_limiter_ms, burst_ms);
+    uint64_t allowed_ms = saturating_sub(applying->small_flush_bucket_full_ms, burst_ms);
     return max_u64(idle_ms, allowed_ms);
 }
 
@@ -258,8 +258,9 @@ void apply_flush(struct node *node)
     struct applying *applying = node->applying;
     if (applying->job == NULL && node_now(node) >= apply_deadline(node)) {
         if (is_flush_small(node) && node_now(node) >= idle_deadline(node))
-            applying->small_flush_limiter_ms =
-                max_u64(applying->small_flush_limiter_ms, node_now(node)) + node->config.flush_ms;
+            applying->small_flush_bucket_full_ms =
+                max_u64(applying->small_flush_bucket_full_ms, node_now(node)) +
+                node->config.flush_ms;
         /* Save this node's `protections` (whether it uses auth and peer TLS) with every flush.  An
          * installed snapshot may have overwritten them with those of the snapshot's sender. */
         statemachine_set_protections(node->sm, node->config.protections);

@@ -12,8 +12,9 @@
 
 enum {
     APPENDED_FLUSH_BYTES = 4 * 1024 * 1024,
-    /* Converts processor time to memory.  In one unit of work (about 50 ns), a node can apply only
-     * so many changes.  Buffering and flushing them takes at most this many bytes. */
+    /* The most that one unit of work (about 50 ns of applying entries) adds to the memory that the
+     * next flush needs.  A unit buffers up to WORK_BUFFER_BYTES of changes.  Flushing them takes up
+     * to 4 times as much memory, because the flush also needs LMDB pages. */
     FLUSH_BYTES_PER_WORK = 4 * WORK_BUFFER_BYTES,
 };
 
@@ -23,7 +24,7 @@ enum {
     /* A sweep (the deletion of old key versions) pauses at this threshold if a flush is running.
      * That leaves the rest of the write buffer for clients' writes. */
     SWEEP_DURING_FLUSH_EIGHTHS = 3,
-    /* A flush is due at this threshold. */
+    /* The node starts a flush here, early enough that it can go on applying entries meanwhile. */
     FLUSH_DUE_EIGHTHS = 5,
     /* The node stops applying entries at this threshold. */
     STOP_APPLYING_EIGHTHS = 6,
@@ -53,12 +54,13 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
     statemachine_buffer_usage(node->sm, &open, &sealed);
-    /* `open` has the changes for the next flush.  That flush may use only part of --write-buffer,
-     * so that there is room to apply more entries while it runs. */
+    /* New changes go into the buffer `open`.  Flushing it will need memory for the changes and for
+     * LMDB's pages (memory_bytes).  Limit that memory to a part of --write-buffer, to leave room
+     * for the entries that are applied during the flush. */
     uint64_t left_for_open =
         saturating_sub(eighths_of_budget(node, STOP_APPLYING_EIGHTHS), memory_bytes(node, &open));
-    /* A running flush is writing the `sealed` changes.  `open` must fit into the memory that this
-     * flush leaves free. */
+    /* `sealed` is the buffer that is being flushed.  The memory for its flush, plus the changes in
+     * `open`, must fit into --write-buffer. */
     uint64_t left_for_both =
         saturating_sub(node->config.write_buffer_bytes, open.bytes + memory_bytes(node, &sealed));
     uint64_t left = min_u64(left_for_open, left_for_both);
@@ -70,9 +72,8 @@ uint64_t flush_limit_work(const struct node *node, uint64_t work)
 
 /* Returns how much of the time budget `work` may be spent on a sweep, the deletion of old versions.
  *
- * A sweep's deletes take up space in the write buffer.  If they filled the buffer, clients' writes
- * would have to wait for flushes.  So a sweep pauses when the buffer is 5/8 full, or 3/8 full
- * during a flush.  Clients' writes go on until it is 6/8 full. */
+ * A sweep's deletes share the write buffer with clients' writes.  The sweep pauses well before the
+ * buffer is full, so that clients' writes need not wait for a flush. */
 uint64_t flush_limit_sweep(const struct node *node, uint64_t work)
 {
     struct buffer_usage open, sealed;
@@ -93,9 +94,9 @@ bool flush_is_due(const struct node *node)
     statemachine_buffer_usage(node->sm, &open, &sealed);
     /* The threshold differs between nodes, so that a majority rarely flushes at the same time. */
     uint64_t jitter = node->config.identity.id % APPENDED_FLUSH_BYTES;
-    /* Delaying a flush saves disk writes only for existing pages, which may change again.  It saves
-     * none for new versions of keys, which are appended to fresh pages.  So stop delaying once the
-     * flush would append more bytes than it rewrites. */
+    /* Delaying a flush pays off for existing pages: a page that changes twice is rewritten only
+     * once.  It gains nothing for data that is appended to fresh pages.  So a flush is due when the
+     * appended bytes exceed both the rewritten bytes and a fixed minimum. */
     uint64_t appended_limit = jitter + max_u64(APPENDED_FLUSH_BYTES, rewritten_bytes(node, &open));
     return memory_bytes(node, &open) >= eighths_of_budget(node, FLUSH_DUE_EIGHTHS) ||
            open.appended_bytes >= appended_limit;

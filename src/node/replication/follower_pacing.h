@@ -11,14 +11,14 @@
 /* Records that the entries up to `last` were sent to the peer, in order to measure how long the
  * peer takes to acknowledge them. */
 void pacing_sent(struct node *node, struct peer *peer, raft_index last);
-/* Call with a follower's reply to an append.  Decides again which followers are the quickest, and
- * so get new entries without delay. */
+/* Call with a follower's reply to an append.  Updates the choice of the quickest followers.  Those
+ * followers get new entries without delay. */
 void pacing_acknowledged(struct node *node, const struct raft_msg *msg);
 /* Forgets the peer's measured latency, and stops delaying the entries that are sent to the peer.
  * Call when the leader changes, or when an append may have been lost. */
 void pacing_reset(struct node *node, struct peer *peer);
-/* Sends at once the entries that are being delayed for the follower `id`.  Call this when that
- * follower needs the entries to complete a request. */
+/* Sends at once the entries that are being delayed for the follower `id`.  Call this when a
+ * client's request, such as a read, waits for that follower to apply the entries. */
 void pacing_flush(struct node *node, raft_id id);
 bool pacing_is_immediate(struct node *node, raft_id id);
 

@@ -18,12 +18,12 @@ void promise_start(struct node *node);
  * time that this node may promise.  After a restart, the node must wait this long before it
  * votes. */
 uint32_t promise_longest_ms(const struct node *node);
-/* A promise not to vote lasts for the minimum election timeout, so this function saves the
- * configured timeout to disk as the new promise_longest_ms.  A higher value is saved at once.  A
- * lower value is saved only after the promises from before this node's restart have expired.
+/* Brings promise_longest_ms, which is stored on disk, into line with the configured minimum
+ * election timeout.  An increase is saved at once.  A decrease is saved only after the promises
+ * that this node made before its restart have expired.
  *
- * For example, the node promises 10 s, and is restarted with a timeout of 1 s.  If it saved 1 s at
- * once and restarted again, it would wait only 1 s before voting, and break its promise. */
+ * For example, the node promises not to vote for 10 s, and is restarted with a timeout of 1 s.  If
+ * it saved 1 s at once and restarted again, it would vote after 1 s, and break its promise. */
 void promise_update_longest(struct node *node, uint64_t now_ms);
 /* Writes the value of promise_longest_ms to disk again, unchanged.  probation.c uses this harmless
  * write to measure the speed of an idle disk.  Does nothing if the value is already being

@@ -11,7 +11,9 @@
 struct lease_clock {
     uint64_t last_entry_ms; /* When this node got the last entry of its log, or was started. */
     /* The monotonic time at which the last applied entry was appended to this node's log.  It can
-     * be an estimate, because the node does not remember that time for every entry. */
+     * be an estimate, because the node does not remember that time for every entry.  A leader needs
+     * the exact time to expire leases.  The time is exact for entries of the leader's own term,
+     * because the leader has timed those entries itself. */
     uint64_t applied_entry_ms;
 };
 
@@ -35,8 +37,9 @@ uint64_t lease_clock_take_elapsed(struct node *node, bool begins_term)
 
 void lease_clock_on_received(struct node *node)
 {
-    /* The lease clock advances by the time since `last_entry_ms`.  node_now rounds down, which
-     * would make that time too long, and could expire a lease early.  So round up. */
+    /* node_now rounds down to whole milliseconds, so add 1.  If this node becomes leader, it
+     * advances the lease clock by `now - last_entry_ms`.  A `last_entry_ms` that is too early could
+     * then expire a lease too soon. */
     node->lease_clock->last_entry_ms = node_now(node) + 1;
 }
 
@@ -55,9 +58,9 @@ void lease_clock_on_applied(struct node *node, const struct record *record)
     else if (node->role == RAFT_LEADER && record->index == node->term_first_index)
         clock->applied_entry_ms = node->led_since_ms;
     else
-        /* `elapsed_ms` is the time between the previous entry and this one, as measured by the
-         * leader that proposed this entry.  If that leader is another node, the sum is only an
-         * estimate. */
+        /* This node does not remember when it appended `record`.  So estimate that time: take the
+         * previous entry's time, and add the gap between the two entries, as the leader measured it
+         * (`elapsed_ms`). */
         clock->applied_entry_ms =
             min_u64(clock->applied_entry_ms + record->elapsed_ms, clock->last_entry_ms);
 }

@@ -7,7 +7,7 @@
  * The lease clock never runs faster than real time, but it can lose time when the leader changes.
  * For example, leader A appends an entry at 100 ms, and B receives it at 103 ms.  B is elected, and
  * appends the next entry at 500 ms.  B records 397 ms, so 3 ms are lost.  If B had restarted at 300
- * ms, it would record only 200 ms. */
+ * ms, it would record only 200 ms.  (The example ignores rounding.) */
 #ifndef NODE_REPLICATION_LEASE_CLOCK_H
 #define NODE_REPLICATION_LEASE_CLOCK_H
 
@@ -32,8 +32,8 @@ void lease_clock_on_applied(struct node *node, const struct record *record);
 uint64_t lease_clock_at(const struct node *node, uint64_t now_ms);
 /* Returns the monotonic time at which the lease clock reaches `clock_ms`. */
 uint64_t lease_clock_reaches(const struct node *node, uint64_t clock_ms);
-/* Returns the monotonic time at which this node last appended to its log.  If it has appended
- * nothing since it started, returns the time of the start. */
+/* Returns the monotonic time at which this node last appended to its log, or installed a snapshot.
+ * If it has done neither since it started, returns the time of the start. */
 uint64_t lease_clock_last_entry_ms(const struct node *node);
 
 #endif

@@ -31,10 +31,9 @@ enum {
     /* Entries kept for lagging followers may fill 1/KEEP_DIVISOR of the log's space. */
     KEEP_DIVISOR = 4,
     /* A follower that is fetching a snapshot will next need the log entries after that snapshot.
-     * The log may keep this many times its usual number of bytes for such a follower. */
+     * To keep those entries, the log may grow to the larger of FETCH_KEEP_FACTOR * (its usual size)
+     * and SNAPSHOT_SIZE_FACTOR * (the snapshot's size). */
     FETCH_KEEP_FACTOR = 4,
-    /* If this multiple of the snapshot's size is larger, the log may keep that many bytes
-     * instead. */
     SNAPSHOT_SIZE_FACTOR = 2,
     /* The log may keep this many times the usual number of entries, if a reachable follower still
      * needs them. */

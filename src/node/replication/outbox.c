@@ -192,12 +192,13 @@ static void send_now(struct node *node, const struct raft_msg *msg)
     }
     struct frame frame = { .type = FRAME_RAFT, .raft.msg = *msg };
     cap_promise(node, &frame.raft.msg);
-    /* Two connections lead to each peer, bulk and control.  Appends and their replies use the bulk
-     * connection.  So does RAFT_MARK, which a witness receives instead of an append.  Replies of
-     * every type are marked urgent, so that they are never delayed for batching. */
+    /* Two connections lead to each peer, bulk and control.  send_append uses the bulk connection.
+     * So do the replies to appends, and RAFT_MARK, which a witness receives instead of an
+     * append. */
     enum lane lane =
         msg->type == RAFT_APPEND_REPLY || msg->type == RAFT_MARK ? LANE_BULK : LANE_CONTROL;
-    peers_send(node, msg->to, lane, is_reply(msg->type), &frame);
+    bool is_urgent = is_reply(msg->type); /* An urgent frame is never delayed for batching. */
+    peers_send(node, msg->to, lane, is_urgent, &frame);
     if (msg->type == RAFT_APPEND_REPLY)
         receipt_send(node, msg);
 }

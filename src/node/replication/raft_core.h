@@ -25,8 +25,10 @@ struct source {
     const struct op_list *ops;    /* The client writes that the leader proposes. */
     /* The proposed configuration of a membership change, or the configuration of a snapshot. */
     const struct configuration *configuration;
-    /* Installing a snapshot erases this node's data, which may include writes that the snapshot
-     * lacks.  This field says which data to save in a separate folder first. */
+    /* Selects the data that this node copies to a separate folder before it installs a snapshot.
+     * If another voter has lost writes, it may have helped to elect a leader that lacks committed
+     * entries.  That leader's snapshot could overwrite the last copy of those entries (see
+     * term_history_compare). */
     struct set_aside set_aside;
     /* The term history that came with a snapshot.  This text lists the recent terms in the sender's
      * log, each with the index at which it began (term_history.h). */

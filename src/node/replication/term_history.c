@@ -1,6 +1,6 @@
-/* term_history.c - records the log index at which each term begins.  Before this node installs a
- * snapshot, it compares its history with the sender's, to find out whether the snapshot lacks any
- * of this node's entries.
+/* term_history.c - keeps the *term history*: the log index at which each term begins.  Before a
+ * node installs a snapshot, the node compares its own term history with the sender's, to find out
+ * whether the snapshot lacks any of the node's entries.
  *
  * Plain Raft needs no such check, because a leader has all committed entries.  But a member that
  * was started from an old copy of its data directory breaks Raft's rules in two ways:

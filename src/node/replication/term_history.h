@@ -36,20 +36,22 @@ void term_history_save(struct node *node, raft_index last);
  * up to the index `last`, and is sent with a snapshot at that index. */
 void term_history_text(struct node *node, raft_index last, char out[TERM_TEXT_MAX]);
 
-/* Decides what this node must back up before it installs `snapshot`: nothing, its log entries, or
- * its entries and its state.  `text` is the sender's term_history_text.
+/* Decides what this node must copy to a separate folder before `snapshot` overwrites it: nothing,
+ * its log entries, or its entries and its state.  A copy is needed if this node's log conflicts
+ * with the sender's, that is, if the two have different entries at the same index.  `text` is the
+ * sender's term_history_text.
  *
- * The backup may be the last copy of committed entries.  For example, a voter is restarted from an
- * old disk image, and so helps to elect a leader that lacks those entries.  That leader's snapshot
- * lacks them too. */
+ * The conflicting entries may be committed writes that exist nowhere else.  That can happen if
+ * another voter was restored from an old disk image, and then helped to elect a leader that never
+ * had those writes. */
 struct set_aside term_history_compare(struct node *node, const char *text,
                                       const struct snapshot_info *snapshot);
-/* Call when installing a snapshot.  Replaces this node's list of where each term began by `text`,
- * the sender's term_history_text.  `install` is the log write that installs the snapshot, and
- * supplies the snapshot's last index and term.
+/* Call when installing a snapshot.  Replaces this node's term history with the sender's, which is
+ * given as `text` (from term_history_text).  `install` is the log write that installs the snapshot,
+ * and supplies the snapshot's last index and term.
  *
- * The new list must be saved in that same write.  So the function encodes the list into `rows`,
- * which the caller must add to `install`.  Returns the number of rows. */
+ * The new history must be saved in that same write.  So the function encodes the history into
+ * `rows`, which the caller must add to `install`.  Returns the number of rows. */
 uint32_t term_history_adopt(struct node *node, const char *text, const struct log_job *install,
                             struct meta_put rows[TERM_ROWS_MAX]);
 

@@ -261,9 +261,10 @@ static enum access refuse(struct op *op, enum err err)
 static bool is_denial_final(struct node *node, const struct op *op)
 {
     bool reads = op_is_read(op);
-    /* The client has agreed to an answer from outdated state, as long as that state has reached
-     * `min_revision`.  A denial is such an answer. */
-    if (reads && op->read.consistency == CONSISTENCY_STALE)
+    bool accepts_stale_state = reads && op->read.consistency == CONSISTENCY_STALE;
+    /* A stale read may be served from any state that has reached `min_revision`, so it may also be
+     * denied on the basis of that state. */
+    if (accepts_stale_state)
         return op->read.min_revision <= statemachine_revision(node->sm);
     /* Root's rights are fixed, so a second check would fail too.  The exception is an import from
      * etcd, which locks root out of the keys until it ends. */
@@ -279,9 +280,9 @@ static bool is_denial_final(struct node *node, const struct op *op)
 static bool may_lose_permission(struct node *node, const struct op *op)
 {
     bool is_auth_off = op->credential.kind == CREDENTIAL_UNCHECKED;
-    /* An unapplied entry could turn authentication on.  The leader then refuses the change
-     * (change_requests.c), so catching up is not required.  If roles or tokens exist, such an entry
-     * is likely enough to catch up anyway, so that the client's retry gets its credential read. */
+    /* If roles or tokens exist, an unapplied entry may be about to turn authentication on.  Safety
+     * does not depend on this guess: once authentication is on, the leader refuses a membership
+     * change without credentials (change_requests.c). */
     if (is_auth_off)
         return statemachine_has_identities(node->sm);
     return !is_trusted(op);

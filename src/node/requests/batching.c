@@ -1,8 +1,9 @@
 /* batching.c - decides whether the leader delays a group commit to collect more writes.
  *
- * A write that just misses a commit must wait for that commit, and then for its own.  A short delay
- * lets the write join the first commit instead.  The delay is wasted if no write comes.  If recent
- * delays have wasted more time than they saved, the leader commits at once. */
+ * A write that arrives just after a commit has started needs the time of two commits: the running
+ * one, and then its own.  If the leader had waited a little, one commit would have covered that
+ * write too.  But the wait is wasted if no write comes.  If recent waits have wasted more time than
+ * they saved, the leader commits at once. */
 #include "batching.h"
 
 #include <holdfast/arithmetic.h>
@@ -40,21 +41,25 @@ bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_u
     return now_us < batching->until_us;
 }
 
-/* The leader may have delayed this batch so that late writes could join it.  Estimates the average
- * latency that a write in the batch has gained from that delay.  The result is negative if the
- * delay was in vain, and 0 if there was no delay. */
-static int64_t gain_us(const struct batching *batching, uint64_t now_us)
+/* Estimates how much latency the average write in this batch has saved because the leader waited
+ * for more writes.  Returns a negative value if the wait timed out, and 0 if the leader did not
+ * wait. */
+static int64_t saved_latency_us(const struct batching *batching, uint64_t now_us)
 {
     if (batching->until_us == 0)
         return 0;
     bool has_waited_in_vain = now_us >= batching->until_us;
     if (has_waited_in_vain)
         return -(int64_t)(now_us - batching->since_us);
-    /* Without the delay, a commit would have begun at `since_us` and ended at about `until_us`.  A
-     * write that arrived after `since_us` would have had to wait for that end, but can now be
-     * committed at `now_us`. */
-    int64_t saved_per_late_write_us = (int64_t)(batching->until_us - now_us);
-    /* Average over the whole batch, assuming that half of its writes were late. */
+    /* The leader has waited for more writes since `since_us`.  Had it started a commit then, the
+     * log would be busy until about `until_us`.  (`until_us` is `since_us` plus the duration of one
+     * commit, capped at WAIT_US_MAX.) */
+    uint64_t log_busy_until_us = batching->until_us;
+    /* A late write is one that arrived while the leader waited for more writes.  Its commit starts
+     * now, instead of at `log_busy_until_us`. */
+    int64_t saved_per_late_write_us = (int64_t)(log_busy_until_us - now_us);
+    /* Assume that half of the batch's writes arrived during the wait.  The other half saved
+     * nothing. */
     return saved_per_late_write_us / 2;
 }
 
@@ -65,7 +70,7 @@ void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t c
     int64_t bound = (int64_t)(BALANCE_COMMITS * wait_us);
     /* A negative balance stops all waiting, so it could never recover without this credit. */
     int64_t retry_credit = (int64_t)(wait_us / RETRY_BATCHES);
-    int64_t balance = batching->balance_us + gain_us(batching, now_us) + retry_credit;
+    int64_t balance = batching->balance_us + saved_latency_us(batching, now_us) + retry_credit;
     if (balance > bound)
         balance = bound;
     else if (balance < -bound)

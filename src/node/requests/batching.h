@@ -30,8 +30,10 @@ struct batching {
     /* The start and the end of the current wait for more writes. `until_us` is 0 if no wait has
      * begun since the last batch. */
     uint64_t since_us, until_us;
-    /* The latency that waiting has saved, minus the latency that it has wasted.  The leader does
-     * not wait while the balance is negative. */
+    /* The latency that recent waits have saved, minus the latency that they have added.  A wait
+     * saves time if more writes arrive, because those need not queue for a second commit.  If none
+     * arrive, it only delays the writes already in the batch.  The leader does not wait while the
+     * balance is negative. */
     int64_t balance_us;
 };
 
@@ -42,8 +44,8 @@ void batching_arrived(struct batching *batching, uint64_t in_flight);
  * when writes are ready and the log is idle.  If it returns true, call it again when another write
  * arrives, or at batching->until_us.  `commit_us` is how long a log commit usually takes. */
 bool batching_wait(struct batching *batching, uint64_t commit_us, uint64_t now_us);
-/* Call when a batch was proposed.  Records how much time the wait for this batch has saved or
- * wasted, and starts the next batch. */
+/* Call when a batch was proposed.  Starts the next batch, and updates `balance_us`, the record of
+ * whether waiting for more writes pays off. */
 void batching_proposed(struct batching *batching, uint64_t in_flight, uint64_t commit_us,
                        uint64_t now_us);
 

@@ -49,8 +49,8 @@ static int compare_runs(const struct sorted_run *a, const struct sorted_run *b)
     int order = slice_compare(next_key(a), next_key(b));
     if (order != 0)
         return order;
-    /* A key that has expired twice can be in both runs.  RB_INSERT rejects equal elements, so break
-     * the tie by address. */
+    /* Both runs can contain the same key, if the key expired, was put again, and expired again.
+     * RB_INSERT rejects equal elements, so break the tie by address. */
     return ((uintptr_t)a > (uintptr_t)b) - ((uintptr_t)a < (uintptr_t)b);
 }
 
@@ -115,9 +115,9 @@ static void end_collecting(struct expiry_backlog *backlog)
      * falls back to ordinary COMMAND_EXPIRE entries, which find the expired keys themselves. */
     if (backlog->n_keys < EXPIRY_SORTED_KEYS_MIN)
         free_runs(backlog);
-    /* The leader deletes the expired keys first, and their leases in a second pass.  Estimate how
-     * many COMMAND_EXPIRE entries the second pass needs.  Too few do no harm: the next search for
-     * expired leases finds the rest. */
+    /* Deleting the expired keys leaves their leases on disk.  Estimate how many more COMMAND_EXPIRE
+     * entries it takes to remove those leases.  An underestimate is harmless: the leftover leases
+     * are still expired, so the leader will find them again. */
     uint64_t commands_for_count_limit = backlog->cursor.n_leases / EXPIRE_KEYS_MAX;
     uint64_t commands_for_size_limit = backlog->key_bytes / EXPIRE_BYTES_MAX;
     backlog->lease_commands_left = 1 + max_u64(commands_for_count_limit, commands_for_size_limit);
@@ -141,8 +141,8 @@ static void collect_keys(struct node *node, struct expiry_backlog *backlog)
     if (page.size > 0)
         add_run(node, backlog, &page, backlog->cursor.n_leases - n_before);
     kv_page_clear(&page);
-    /* An error needs no report here.  The next COMMAND_EXPIRE reads the same rows when it is
-     * applied, and reports the damage. */
+    /* A read error need not be reported here.  Applying the next COMMAND_EXPIRE reads the same
+     * rows, and reports the error then. */
     if (err != OK || backlog->cursor.has_ended ||
         expiry_backlog_is_full(backlog->memory_bytes, node->config.write_buffer_bytes))
         end_collecting(backlog);

@@ -1,9 +1,9 @@
 /* expiry_backlog.h - chooses the leader's next COMMAND_EXPIRE while more keys have expired than one
  * command can delete.
  *
- * A key with a time to live has two rows on disk: the key and its lease.  Keys are sorted by name,
- * but leases roughly by age.  Deleting rows out of order is slow, because it rewrites many pages.
- * So the leader deletes the keys and the leases in separate passes:
+ * A key with a time to live has rows in the tables of keys, and in the tables of leases.  Keys are
+ * sorted by name, but leases roughly by age.  Deleting rows out of order is slow, because it
+ * rewrites many pages.  So the leader deletes the keys and the leases in separate passes:
  *
  *   1. It collects the expired keys, and sorts them in memory.
  *   2. It proposes commands that list those keys in ascending order.  These commands delete the
@@ -46,7 +46,8 @@ struct expiry_backlog {
  *
  * The processor time used is deducted from the budget `node->work`. */
 struct blob *expiry_backlog_next_command(struct node *node, struct expiry_backlog *backlog);
-/* Returns true if collecting must stop, because the keys so far take `memory_bytes`. */
+/* Returns true if the backlog may collect no more expired keys.  That is the case once the keys'
+ * memory, `memory_bytes`, reaches half of `write_buffer_bytes`. */
 bool expiry_backlog_is_full(uint64_t memory_bytes, uint64_t write_buffer_bytes);
 /* Frees the collected keys, and resets `backlog` to its initial state. */
 void expiry_backlog_clear(struct expiry_backlog *backlog);

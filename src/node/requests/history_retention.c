@@ -75,19 +75,20 @@ struct retention {
     /* The earliest times for the next check of the history's size, the next check of its age, and
      * the next warning that a lack of disk space has forced a compaction. */
     uint64_t check_ms, age_check_ms, warn_ms;
-    /* After a lack of disk space has forced a compaction, the node's status reports that
-     * fact until this time. */
-    uint64_t early_until_ms;
-    /* The time at which the leader last compacted for lack of disk space, but kept the newest
-     * KEEP_RECENT_MS of history. */
-    uint64_t kept_recent_at_ms;
+    /* Until this time, the node's status shows that the history was compacted for lack of disk
+     * space. */
+    uint64_t report_shortage_until_ms;
+    /* A leader that is short of disk space first tries a compaction that spares the last
+     * KEEP_RECENT_MS of history.  This is the time of the latest such attempt.  keep_recent_history
+     * uses it to decide when to compact the recent history too. */
+    uint64_t spared_recent_at_ms;
     /* How many bytes of history the leader last decided to drop for lack of disk space, and when.
      * `cut_bytes` is 0 while space is not short. */
     uint64_t cut_bytes, cut_ms;
     uint64_t limit_bytes; /* The size that the history should have after dropping `cut_bytes`. */
-    /* A temporary cap on the history's size while a disk is filling up, or 0 if there is no cap.
-     * Set by limit_for_witness_cluster. */
-    uint64_t cap_bytes;
+    /* A temporary cap on the history's size while a data node's disk is filling up, or 0 if there
+     * is no cap.  Used only in a cluster with a witness (limit_for_witness_cluster). */
+    uint64_t witness_cluster_cap_bytes;
     /* The oldest revision that reads in progress still need (see retention_hold).  Time is divided
      * into periods of HOLD_MS: oldest_held[0] is for the current period, and oldest_held[1] for the
      * previous one.  UINT64_MAX means that no read needed a revision. */
@@ -122,7 +123,7 @@ static void on_compacted(struct op *op)
 
 static void warn_of_shortage(struct node *node, uint64_t revision, uint64_t now_ms)
 {
-    node->retention->early_until_ms = now_ms + REPORT_EARLY_COMPACTION_MS;
+    node->retention->report_shortage_until_ms = now_ms + REPORT_EARLY_COMPACTION_MS;
     if (now_ms < node->retention->warn_ms)
         return;
     node->retention->warn_ms = now_ms + WARN_MS;
@@ -151,10 +152,10 @@ static uint64_t keep_recent_history(struct node *node, uint64_t revision, uint64
     struct retention *retention = node->retention;
     uint64_t before_ms = saturating_sub(node->host.wall_ms(node->host.arg), KEEP_RECENT_MS);
     uint64_t recent_start_revision = 0;
-    bool is_first_attempt = now_ms >= retention->kept_recent_at_ms + KEEP_RECENT_MS;
-    bool has_waited_for_space = now_ms >= retention->kept_recent_at_ms + KEEP_RECENT_WAIT_MS;
-    /* If an earlier attempt kept the recent history and space is still short after the wait,
-     * compact the recent history too. */
+    bool is_first_attempt = now_ms >= retention->spared_recent_at_ms + KEEP_RECENT_MS;
+    bool has_waited_for_space = now_ms >= retention->spared_recent_at_ms + KEEP_RECENT_WAIT_MS;
+    /* The first attempt compacts only the older history.  If disk space is still short
+     * KEEP_RECENT_WAIT_MS after that attempt, compact the recent history too. */
     if (!is_first_attempt && has_waited_for_space)
         return revision;
     enum err err =
@@ -164,7 +165,7 @@ static uint64_t keep_recent_history(struct node *node, uint64_t revision, uint64
     if (is_first_attempt && recent_start_revision <= statemachine_compacted(node->sm))
         return revision;
     if (is_first_attempt && recent_start_revision < revision)
-        retention->kept_recent_at_ms = now_ms;
+        retention->spared_recent_at_ms = now_ms;
     return min_u64(recent_start_revision, revision);
 }
 
@@ -193,19 +194,20 @@ static uint64_t limit_for_writes(struct node *node, uint64_t history, uint64_t n
     return retention->limit_bytes;
 }
 
-/* Returns the size in bytes to which the history (the old versions of keys) must shrink now, or
- * UINT64_MAX if there is no limit.  `history` is the current size.
+/* Keeps the history (the old versions of keys) from filling either data node's disk, in a cluster
+ * of two data nodes and a witness (a voter without data).  With one disk full, such a cluster would
+ * go on committing writes, but would store only a single copy of each.
  *
- * Only a cluster of two data nodes and a witness (a voter without data) has this limit.  If the
- * history filled one data node's disk, the other data node and the witness would still form a
- * majority.  New writes would then be stored on only one disk. */
+ * `history` is the history's current size in bytes.  Returns the size to compact it to, or
+ * UINT64_MAX if no compaction is needed. */
 static uint64_t limit_for_witness_cluster(struct node *node, uint64_t history)
 {
-    uint64_t *cap = &node->retention->cap_bytes;
+    uint64_t *cap = &node->retention->witness_cluster_cap_bytes;
     uint64_t least_free_bytes = charge_limit_copies_free_bytes(node);
+    bool is_short_of_space = least_free_bytes < history / 2;
     /* While a data node is short of space, cap the history at the size that it had when the
      * shortage began.  Do not shrink it further, because the shortage may be brief. */
-    if (least_free_bytes >= history / 2)
+    if (!is_short_of_space)
         *cap = 0;
     else if (*cap == 0)
         *cap = history;
@@ -251,7 +253,7 @@ static void compact(struct node *node, uint64_t now_ms)
 
 bool retention_compacted_early(const struct node *node)
 {
-    return node_now(node) < node->retention->early_until_ms;
+    return node_now(node) < node->retention->report_shortage_until_ms;
 }
 
 /* ---- every node deletes ("sweeps") the compacted versions from its own state */

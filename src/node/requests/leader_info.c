@@ -94,28 +94,28 @@ static bool serves(const struct graph *graph, unsigned alive)
 static bool has_round_trip(const struct node *node, raft_id from, raft_id to)
 {
     const struct peer *peer = peers_find(node, from);
+    /* `peer` is NULL if `from` is this node, the leader.  The leader's own links need no
+     * measurement, because a member that the leader cannot reach already counts as unhealthy. */
     return peer == NULL || measured_round_trip_us(&peer->report.measured, to) > 0;
 }
 
 /* Returns true if the members `a` and `b` can reach each other: their link is not blocked, and at
  * least one of them has measured a round trip to the other.  We cannot require a measurement from
- * both, because a witness never measures round trips.
- *
- * If `a` or `b` is this node, the leader, no measurement is required.  That is safe, because a
- * member that the leader cannot reach already counts as unhealthy. */
+ * both, because a witness never measures round trips. */
 static bool is_linked(const struct node *node, raft_id a, raft_id b)
 {
     return a == b || ((has_round_trip(node, a, b) || has_round_trip(node, b, a)) &&
                       !blocked_between(node, a, b));
 }
 
-/* Returns a bit mask of the voters that are healthy enough to count towards a majority, and sets
- * `is_weak` for the other voters.  A lagging voter (HEALTH_BEHIND) never counts, because writes
- * would have to wait for it to catch up. */
+/* Returns a bit mask of the voters that are healthy enough to count towards a majority.  Marks each
+ * of the remaining voters by setting `view->members[i].is_weak`. */
 static unsigned find_healthy_voters(const struct node *node, struct leader_view *view)
 {
     const struct raft_members *members = raft_members(node->raft, NULL, NULL);
-    /* A voter that is merely slow or defragmenting its files still counts. */
+    /* `enum health` is ordered from best to worst.  A slow or defragmenting voter still counts.  A
+     * lagging voter (HEALTH_BEHIND) is worse than either limit set here, and does not count: writes
+     * would have to wait for it to catch up. */
     enum health worst_accepted = HEALTH_DEFRAGMENTING;
     /* A cluster that is out of disk space serves only reads and deletes.  A voter with a full disk
      * can handle those, so it counts too. */

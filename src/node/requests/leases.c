@@ -135,8 +135,9 @@ static enum err renew(struct node *node, const struct command *command, struct k
     /* A lease cannot be renewed once the leader has proposed to end it. */
     if (!command->readonly && ends)
         return ERR_NO_LEASE;
-    /* An import or a restore creates a placeholder lease for a key whose real lease is unknown.  A
-     * placeholder cannot be renewed. */
+    /* An import or a restore gives a key a placeholder lease if the key's real lease is unknown.  A
+     * placeholder cannot be renewed.  `single` marks both placeholders and per-key leases, but
+     * per-key leases were handled above. */
     bool is_placeholder = lease->info.single;
     if (!command->readonly && is_placeholder)
         return ERR_NO_LEASE;
@@ -211,8 +212,9 @@ static void on_renewal_logged(struct op *logged)
     } else if (!waiting.is_per_key && (logged->err == OK || logged->err == ERR_NO_LEASE)) {
         submit_keepalive(node, waiting.op);
     } else if (waiting.is_per_key) {
-        /* After an error such as a timeout, the entry may still renew the lease.  `outcome` tells
-         * the client whether that is possible. */
+        /* A per-key lease is renewed by the log entry itself, so the keepalive has the same outcome
+         * as that entry.  After a timeout, for example, the outcome can be unknown: the entry may
+         * still commit. */
         waiting.op->outcome = logged->outcome;
         node_complete(node, waiting.op, logged->err);
     } else {
@@ -221,18 +223,21 @@ static void on_renewal_logged(struct op *logged)
     internal_op_done(logged);
 }
 
-/* Returns false if the keepalive `op` for the lease `id` needs no log entry.  Otherwise proposes
- * the entry, and returns true.  The caller must then not answer `op`: on_renewal_logged sees to
- * that. */
+/* Proposes a log entry for the keepalive `op` of the lease `id`, if one is needed.  Returns true if
+ * it has proposed one.  In that case on_renewal_logged takes over `op`, and the caller must not
+ * answer it. */
 static bool log_renewal(struct node *node, struct op *op, uint64_t id)
 {
     const struct lease *granted = statemachine_lease(node->sm, id);
-    /* A put with a time to live creates a per-key lease.  Its deadline is replicated, so every
-     * keepalive needs an entry. */
+    /* The caller has checked that the lease exists.  If statemachine_lease does not find it, it is
+     * a per-key lease, which a put with a time to live has created. */
     bool is_per_key = granted == NULL;
-    /* Any other lease is renewed in the leader's memory.  Only its first keepalive in each term is
-     * logged, which makes the next leader restart the lease's full time to live.  `renewal` is the
-     * term of the last logged keepalive. */
+    /* The deadline of a per-key lease is part of the replicated state, so each keepalive needs a
+     * log entry.
+     *
+     * For any other lease, only the first keepalive of each term is logged.  That entry tells the
+     * next leader that the lease is in use, so that it grants the lease a full time to live
+     * again. */
     if (!is_per_key && granted->renewal == node->term)
         return false;
     struct logged_keepalive *waiting = memory_new(sizeof *waiting);
@@ -274,8 +279,9 @@ enum {
     WORK_CHECK = 8,
     WORK_EXPIRY = 128,
     /* The node answers no keepalives while it applies an entry, so a slow entry could make a
-     * healthy client lose its lease.  If an entry takes at least LONG_ENTRY_MS, clients get extra
-     * time to renew: no lease expires for as long again as the entry took, up to GRACE_MAX_MS. */
+     * healthy client lose its lease.  So a grace period, in which no lease expires, follows each
+     * entry that takes at least LONG_ENTRY_MS.  The period lasts as long as the entry took, but at
+     * most GRACE_MAX_MS. */
     LONG_ENTRY_MS = 100,
     GRACE_MAX_MS = 1000,
 };
@@ -287,9 +293,9 @@ struct expiry {
     uint64_t since_ms;  /* When this node began to apply `entry`. */
     uint64_t resume_ms; /* No lease expires before this time. */
 
-    /* The last term in which this node, as the leader, saw no lease counting down on the replicated
-     * lease clock.  While the current term differs, a countdown that began under an earlier leader
-     * may still be running. */
+    /* The latest term in which this leader found that no current lease was still counting down from
+     * an earlier term.  Until that happens in its term, a new leader records the time in the log
+     * more often, so that such inherited leases do expire (idle_deadline). */
     raft_term no_inherited_leases_term;
     /* The earliest time at which the leader may propose the next COMMAND_EXPIRE.  It is UINT64_MAX
      * while the previous COMMAND_EXPIRE is still in progress. */
@@ -357,55 +363,59 @@ enum {
     /* The pause between COMMAND_EXPIRE entries, unless there is a backlog.  Keys that expire during
      * the pause share one entry, instead of costing one entry each. */
     COMMAND_INTERVAL_MIN_MS = 20,
-    /* The clock by which leases expire advances only with log entries.  So after a pause without
-     * writes, the leader appends an entry just to advance that clock.  The pause is the time that
-     * the next lease had left at the last entry, divided by this number: 10 s for a lease with 80 s
-     * left. */
+    /* Log entries record the passing of time for leases, so the leader appends one if the log has
+     * been idle for 1/IDLE_TTL_DIVISOR of the time until the next expiry.  For example, if a lease
+     * has 80 s left, the log may stay idle for 10 s. */
     IDLE_TTL_DIVISOR = 8,
     /* The leader normally waits at least this long after the last log entry before it appends one
      * just to advance the lease clock.  A client that writes every second thus causes no extra
      * entries. */
     IDLE_MIN_MS = 2000,
-    /* A new leader advances the lease clock more often, even below IDLE_MIN_MS, in case it fails
-     * soon.  It pauses between entries for at most its time in office divided by this number.  For
-     * example, after leading for 1 s it pauses for 50 ms. */
+    /* A leader that has been in office for the time T lets the log stay idle for at most T /
+     * IDLE_TERM_DIVISOR, even if that is less than IDLE_MIN_MS.  Otherwise a series of short-lived
+     * leaders might never advance the lease clock, and no lease would expire. */
     IDLE_TERM_DIVISOR = 20,
 };
 
-/* Estimates how long it is from the last applied log entry until the next lease expires.  Considers
- * only leases whose countdown the next leader would continue rather than restart.  Returns
- * UINT64_MAX if there are none. */
+/* Estimates the time from the last applied log entry until the first of these expires:
+ *   - a key that was put with a time to live;
+ *   - a lease that has had no keepalive in this term.
+ * Returns UINT64_MAX if there are none.
+ *
+ * The result decides how often the leader records the time in the log, for the next leader.  Other
+ * leases need no such record, because the next leader restarts their countdowns. */
 static uint64_t shortest_countdown_ms(const struct node *node)
 {
     uint64_t next_ms = statemachine_next_key_expiry(node->sm);
     uint64_t key_expiry_ms = next_ms != UINT64_MAX
                                  ? saturating_sub(next_ms, statemachine_lease_clock(node->sm))
                                  : UINT64_MAX;
-    /* Of the leases that clients keep alive, only those without a keepalive in this term keep their
-     * countdown under the next leader.  Use their shortest time to live as the estimate. */
+    /* For the leases that have had no keepalive in this term, use the full time to live as a rough
+     * substitute for the time that is left. */
     uint64_t unrenewed_ttl_ms = statemachine_silent_ttl_ms(node->sm);
     return min_u64(key_expiry_ms, unrenewed_ttl_ms);
 }
 
-/* Returns the time by which the leader must append a log entry, or UINT64_MAX if no entry is
- * needed.
+/* Returns the time by which the leader must append an entry to an idle log, or UINT64_MAX if no
+ * entry is needed.
  *
- * Leases expire by a clock that only log entries advance.  If the leader failed long after its last
- * entry, that clock could miss the whole gap, and leases would expire late. */
+ * Log entries record the passing of time for leases.  A change of leader can lose the time since
+ * the last entry, and leases then expire late by that much.  Periodic entries limit this loss. */
 static uint64_t idle_deadline(const struct node *node)
 {
     uint64_t countdown_ms = shortest_countdown_ms(node);
     uint64_t last_entry_ms = lease_clock_last_entry_ms(node);
-    uint64_t idle_ms = max_u64(countdown_ms / IDLE_TTL_DIVISOR, IDLE_MIN_MS);
+    uint64_t max_idle_ms = max_u64(countdown_ms / IDLE_TTL_DIVISOR, IDLE_MIN_MS);
     if (countdown_ms == UINT64_MAX)
         return UINT64_MAX;
     bool may_have_inherited_leases = node->expiry->no_inherited_leases_term != node->term;
-    /* Suppose that each leader fails within `idle_ms`, before it appends the entry that advances
-     * the lease clock.  The leases would then pass from leader to leader and never expire.  So
-     * shorten `idle_ms` early in the term. */
+    /* Let a new leader append its entries sooner.  Otherwise, if each leader in turn failed before
+     * the log had been idle for `max_idle_ms`, no entry would record the passing time, and the
+     * leases would never expire. */
     if (may_have_inherited_leases)
-        idle_ms = min_u64(idle_ms, (last_entry_ms - node->led_since_ms) / IDLE_TERM_DIVISOR);
-    return last_entry_ms + max_u64(idle_ms, COMMAND_INTERVAL_MIN_MS);
+        max_idle_ms =
+            min_u64(max_idle_ms, (last_entry_ms - node->led_since_ms) / IDLE_TERM_DIVISOR);
+    return last_entry_ms + max_u64(max_idle_ms, COMMAND_INTERVAL_MIN_MS);
 }
 
 /* Returns the earliest time at which a key that was put with a time to live may expire, or
@@ -448,10 +458,9 @@ static void propose_command_if_due(struct node *node, uint64_t now_ms)
         node->expiry->no_inherited_leases_term = node->term;
     if (now_ms < command_deadline(node))
         return;
-    /* first_key_deadline may be too early, because it is not updated when a key is deleted or
-     * renewed.  So look up when the first key really expires, and propose no COMMAND_EXPIRE if none
-     * is due after all.  If the lookup fails, propose the command anyway: applying it will report
-     * the damaged state. */
+    /* first_key_deadline is a cached value, and is too early if the key that was due has since been
+     * deleted or renewed.  So refresh the cache, and then check the deadline again.  If the refresh
+     * fails, propose COMMAND_EXPIRE anyway: applying it will report the damaged state. */
     if (now_ms >= first_key_deadline(node) &&
         statemachine_find_next_key_expiry(node->sm, &node->work) == OK &&
         now_ms < command_deadline(node))

@@ -85,12 +85,12 @@ static void account_past_lookup(struct node *node, uint64_t *work, uint64_t work
     node->work_done += spent;
 }
 
-/* Finds the revision that `read->at` refers to, for example the one that was current at 12:00, and
- * stores it in `read->seen_revision`.
+/* `read->at` names a point in the past, such as 12:00.  Looks up the revision that was current
+ * then, and stores it in `read->seen_revision`.
  *
- * `work` is the read's own budget of processor time, or NULL to use the budget that reads share.
- * Returns false, and does nothing, if the shared budget is used up.  The caller must then queue the
- * read for later. */
+ * The lookup's processor time is subtracted from `*work`.  If `work` is NULL, the time counts
+ * against PAST_LOOKUPS_WORK_MAX, a limit per iteration of the event loop.  Returns false, and does
+ * nothing, if that limit is reached.  The caller must then queue the read for later. */
 static bool resolve(struct node *node, struct read_point *read, uint64_t *work, enum err *err)
 {
     struct moment moment;
@@ -148,8 +148,8 @@ static bool get(struct node *node, struct op *op, uint64_t *work, enum err *err)
          * over later. */
         blob_unref(get->buffer);
         get->buffer = NULL;
-        /* The node keeps old versions of keys for each read that has chosen a revision.  Avoid that
-         * cost during the wait: the next attempt chooses a revision anew. */
+        /* A nonzero `view.revision` keeps the node from deleting that revision's data.  Clear it
+         * while the get waits for the disk.  The next attempt chooses a new revision. */
         op->read.view.revision = 0;
         op->read.awaited_pages = node->state->pages_requested;
         op->read.page_waits++;

@@ -52,8 +52,8 @@ enum {
     /* The most reads with large partial results that may wait in the queue.  To bound memory, a
      * read that would exceed this limit does not wait, but runs until it ends. */
     LARGE_RESULTS_MAX = 4,
-    /* A large read runs in several turns.  Each turn is charged this overhead on top of the reading
-     * itself, in units of about 50 ns of processor time. */
+    /* A large read runs in several turns.  This is the fixed cost of one turn, in units of about 50
+     * ns.  It is subtracted from `node->work`, the event loop's budget of processor time. */
     WORK_TURN_OVERHEAD = 2048,
     /* While more than REVISION_WAITS_MAX reads wait for a future revision, a periodic check fails
      * the oldest ones with ERR_OVERLOADED.  One check fails at most this many. */
@@ -189,8 +189,8 @@ static raft_index visible_index(const struct node *node, const struct op *op)
     bool is_for_backup_or_digest = op->type == OP_ENTRIES || (op->need.areas & AREA_BACKUP) != 0;
     if (reads_leases || op->type == OP_HISTORY || is_for_backup_or_digest)
         return statemachine_applied(node->sm);
-    /* A large delete is applied in several steps, but its keys already appear deleted before the
-     * last step.  So this index can be ahead of the applied index. */
+    /* The remaining kinds of read can be one entry ahead of the applied index.  While a large
+     * delete is still being applied in steps, they already treat all of its keys as gone. */
     return statemachine_readable_index(node->sm);
 }
 
@@ -203,8 +203,9 @@ static bool is_midway_through_delete(const struct node *node)
  * read `op` must wait until the current entry is fully applied. */
 static bool waits_for_unfinished_entry(const struct node *node, const struct op *op)
 {
-    /* Midway through a large delete, all its keys already appear deleted to a get.  The history
-     * lists only the deletions carried out so far, so it would contradict that get. */
+    /* A large delete hides all of its keys from ordinary reads at once, and then deletes them in
+     * steps.  OP_HISTORY would list only the deletions done so far, and so would contradict those
+     * reads. */
     if (op->type == OP_HISTORY)
         return is_midway_through_delete(node);
     /* Leases have no older versions to read from, so the read would see a half-applied entry. */
@@ -240,7 +241,7 @@ static void serve(struct node *node, struct op *op)
         done(node, op, refusal, 0);
         return;
     }
-    if (op->read.stage == READ_ADMISSION || op->read.stage == READ_AUTH_RECHECK) {
+    if (op->read.stage == READ_BARRIER || op->read.stage == READ_AUTH_RECHECK) {
         leave(node, op);
         node->on_barrier_passed(node, op);
         return;
@@ -356,7 +357,7 @@ static void submit_for_admission(struct node *node, struct op *op, bool is_over_
 
 void reads_submit_barrier(struct node *node, struct op *op)
 {
-    op->read.stage = READ_ADMISSION;
+    op->read.stage = READ_BARRIER;
     submit_for_admission(node, op, false);
 }
 

@@ -42,10 +42,10 @@ void reads_on_pages(struct node *node);
 void reads_expire(struct node *node, uint64_t now_ms);
 void reads_refuse_all(struct node *node, enum err err);
 
-/* Handles the answer to this node's request for a read index.  `tag` is the number of that request.
- * If `ok` is false, the request has failed and will be retried. */
+/* Takes the local Raft core's answer to this node's request for a read index.  `tag` is the number
+ * of that request.  If `ok` is false, the request has failed and will be retried. */
 void reads_on_index(struct node *node, uint64_t tag, bool ok, raft_index index);
-/* On a follower, takes the leader's answer to a request for a read index. */
+/* Like reads_on_index, but on a follower, where the answer comes from the leader in `frame`. */
 void reads_on_reply(struct node *node, raft_id from, const struct frame *frame);
 /* Call after applying entries. Serves the reads that were waiting for those entries. */
 void reads_applied(struct node *node);

@@ -14,8 +14,8 @@
 /* Returns false only if `op` certainly touches no key that begins with `prefix`. */
 static bool may_overlap(const struct kv_op *op, struct slice prefix)
 {
-    /* The API rejects key ranges in a batch with ?wait=.  Should one get here anyway, true is the
-     * safe answer. */
+    /* The API never puts a key range into a write with ?wait=.  Should a faulty peer send one, true
+     * is the safe answer. */
     if (op->scope == SCOPE_RANGE)
         return true;
     return slice_has_prefix(op->key, prefix) ||
@@ -58,8 +58,8 @@ static struct kv_op test_for_pop(const struct kv_op *ops, uint32_t index, bool *
                  (may_overlap(earlier, pop->key) || overlaps_claims_of(earlier, pop)))
             *depends_on_write = true;
     }
-    /* The batch "put jobs/1, then pop from jobs/" succeeds even if the queue is empty now.  For
-     * such a batch, the test must require no existing jobs. */
+    /* A batch that supplies its own job needs none in the queue beforehand.  For example, "put
+     * jobs/1, then pop from jobs/" succeeds even if the queue is empty. */
     uint64_t min_jobs = batch_may_supply_job ? 0 : n_jobs;
     return (struct kv_op){ .type = KV_POP,
                            .scope = SCOPE_PREFIX,
@@ -146,11 +146,11 @@ bool wait_condition_accepts_count(const struct wake_range *range, int64_t count)
     return kv_relation_holds(range->relation, (count > range->operand) - (count < range->operand));
 }
 
-/* Returns the key range that holds the claims on the jobs under the prefix `jobs`.
+/* Returns the key range that holds the claims on the jobs under the prefix `jobs`.  A claim is a
+ * key that marks a job as taken, so deleting the claim frees the job.
  *
- * A claim is a key that marks a job as taken, so deleting it frees the job.  Its name is
- * `claim_prefix` followed by the job's key: the job "mail/1" may have the claim "taken/mail/1".
- * The range is then "taken/mail/". */
+ * For example, if `claim_prefix` is "taken/" and `jobs` is "mail/", the claim on the job "mail/1"
+ * is the key "taken/mail/1", and the result covers the prefix "taken/mail/". */
 static struct wake_range range_of_claims(struct slice claim_prefix, struct slice jobs)
 {
     unsigned char buf[KEY_SIZE_MAX];
@@ -166,14 +166,24 @@ static struct wake_range range_of_claims(struct slice claim_prefix, struct slice
  * it. */
 static struct wake_range range_of_new_jobs(const struct kv_op *pops, const struct kv_op *pop)
 {
-    /* Suppose that a request pops from "jobs/" and then from "jobs/mail/", and only "jobs/mail/1"
-     * exists.  The first pop takes that key, so the second fails.  After a put of "jobs/a", both
-     * succeed.  So watch the wider prefix "jobs/". */
+    /* A new key under an earlier pop's wider prefix can also unblock `pop`, so watch the widest
+     * prefix.  For example, a request pops from "jobs/" and then from "jobs/mail/", and both pops
+     * want the only key, "jobs/mail/1".  A new key "jobs/a" sorts first, so the first pop takes
+     * that one and leaves "jobs/mail/1" for the second. */
     const struct kv_op *widest = pop;
     for (const struct kv_op *earlier = pops; earlier < pop; earlier++)
         if (slice_has_prefix(widest->key, earlier->key))
             widest = earlier;
     return range_of(widest, true, false);
+}
+
+/* Returns true if an earlier operation of the same request may supply the job that `pop` is to
+ * take, as in "put jobs/1, then pop from jobs/".  `pop` must come from test_for_pop. */
+static bool earlier_op_may_supply_job(const struct kv_op *pop)
+{
+    /* test_for_pop requires at least one job in the queue, except in this case. */
+    uint64_t min_existing_jobs = pop->number;
+    return min_existing_jobs == 0;
 }
 
 /* `pop` has found no job to take from its queue.  Fills `out` with the key ranges to watch until a
@@ -187,15 +197,14 @@ static uint32_t ranges_of_pop(const struct kv_op *pops, const struct kv_op *pop,
     if (claim_prefix.size == 0)
         return 1;
 
-    /* A job is taken while the key `claim_prefix` + job (its claim) exists.  Deleting the claim
-     * makes the job available again, so watch the claims too. */
+    /* The pop skips each job that has a claim: a key such as "taken/mail/1" for the job "mail/1".
+     * Deleting the claim makes the job available again, so watch the claims too. */
     struct slice job_prefix = out[0].lower;
-    /* test_for_pop sets `number` to 0 if an earlier operation of the request may provide the
-     * job. */
-    bool batch_may_supply_job = pop->number == 0;
-    /* That operation could be a pop from `claim_prefix` itself, which deletes the first claim.  Any
-     * claim can be the first, so watch the claims of all jobs, not only those of this queue. */
-    if (batch_may_supply_job)
+    /* If an earlier operation of the request may supply the job, watch all claims ("taken/"), not
+     * just this queue's ("taken/mail/").  That operation may be a pop from "taken/" itself, which
+     * deletes the first key there.  Once another client deletes "taken/fax/1", the first key may be
+     * "taken/mail/1", and the request then frees its own job. */
+    if (earlier_op_may_supply_job(pop))
         job_prefix = slice_of(NULL, 0);
     out[1] = range_of_claims(claim_prefix, job_prefix);
     return 2;

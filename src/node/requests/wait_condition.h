@@ -27,14 +27,17 @@
  * adds one more, which jumps over its "else" branch. */
 enum { CONDITION_OPS_MAX = WAITING_OPS_MAX + 1 };
 
+/* What a write with ?wait= is waiting for, such as "jobs/ has at least 1 key". */
 struct wait_condition {
-    /* An encoded read-only command that tests whether the waiting write could succeed now.  It runs
-     * without a permission check. */
+    /* An encoded read-only command that tests whether the condition holds now.  It runs without a
+     * permission check. */
     struct blob *query;
-    /* Writes with equal conditions share a wait queue, so they must become ready together.  But
-     * "delete jobs/1, then pop from jobs/" has the same `query` as a plain pop, and may need one
-     * more job.  So a write that changes its own queue stores its checksum here, to make its
-     * condition distinct.  Other writes store 0. */
+    /* Tells apart writes that have the same `query`, but do not become ready together.  For
+     * example, if only jobs/1 exists, "pop from jobs/" is ready, but "delete jobs/1, then pop from
+     * jobs/" is not.
+     *
+     * For a write like the second, which changes a queue before popping from it, the field is a
+     * checksum of the whole write.  Otherwise it is 0. */
     uint64_t write_checksum;
 };
 
@@ -62,9 +65,9 @@ enum { WAKE_RANGES_MAX = 2 };
 
 /* Fills `out` with the key ranges to watch while `condition` is false, and returns their number.
  *
- * A condition is a list of tests, and `failed_op` is the index of the test that failed.  Take the
- * index from an ERR_NOT_READY result.  That result may come from `condition->query` or from the
- * waiting write. */
+ * `failed_op` is the index, within the condition, of the comparison or pop that failed.  Pass the
+ * `failed_op` of the ERR_NOT_READY result, whether that came from running `condition->query` or
+ * from attempting the write. */
 uint32_t wait_condition_ranges(const struct wait_condition *condition, uint32_t failed_op,
                                struct wake_range out[WAKE_RANGES_MAX]);
 /* Returns true if `count` satisfies the comparison in `range`.  `range` must have been made from a

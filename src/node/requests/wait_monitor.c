@@ -18,9 +18,9 @@ enum {
     /* How long a lagging node may take to catch up and evaluate a write's wait condition.  After
      * that, the node submits the write without knowing whether the condition holds. */
     LAGGING_CONDITION_TIMEOUT_MS = 5000,
-    /* How long an up-to-date node may take to test whether a waiting write can succeed.  After
-     * that, the node submits the write untested, and every node must run the slow test when it
-     * applies the write.  So the limit is generous. */
+    /* How long an up-to-date node may take to evaluate a write's wait condition.  After that, the
+     * node submits the write anyway.  The limit is generous because giving up is costly: every node
+     * then has to evaluate the same slow condition when it applies the write. */
     CONDITION_TIMEOUT_MS = WATCH_WAIT_MAX_MS,
 };
 
@@ -32,8 +32,9 @@ static void change_state(struct wait_monitor *monitor, enum monitor_state state)
 
 /* ---- watching */
 
-/* Returns true if the condition may hold after `change`.  If the condition compares a key count,
- * also updates monitor->count, which is cheaper than counting the keys again. */
+/* Returns true if `change` may have made true the condition that a write is waiting for.  If that
+ * condition compares a key count, also updates monitor->count, which is cheaper than counting the
+ * keys again. */
 static bool note_change(struct monitor_watch *watch, const struct kv_change *change)
 {
     struct wait_monitor *monitor = watch->monitor;
@@ -43,9 +44,10 @@ static bool note_change(struct monitor_watch *watch, const struct kv_change *cha
         monitor->count--;
     else if (change->item.version == 1)
         monitor->count++;
-    /* For the condition "count < 3", the initial count stops at 4 even if there are 10 keys.
-     * `count` then drops below 3 too early, never too late.  That only causes a needless new test
-     * of the condition. */
+    /* `count` may be too low, because the state machine stops counting once the result of the
+     * comparison is certain.  After a few deletes, "count < 3" may therefore seem true although
+     * many keys remain.  That is harmless: returning true just leads to a new test against the real
+     * keys. */
     return wait_condition_accepts_count(&watch->range, monitor->count);
 }
 

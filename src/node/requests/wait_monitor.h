@@ -26,9 +26,9 @@
 enum monitor_state {
     MONITOR_UNKNOWN,
     MONITOR_TESTING,
-    /* The condition held, or the read that tests it ended with an error.  Either way, the next step
-     * is to try the waiting write itself.  The client gets the outcome of that write, never the
-     * outcome of the test. */
+    /* The owner should now submit the write that is waiting for `condition`.  Either the condition
+     * was true, or testing it failed with an error.  Such an error is dropped, because the client
+     * gets the outcome of the write itself. */
     MONITOR_READY,
     MONITOR_NOT_READY,
     MONITOR_WATCHING,
@@ -58,9 +58,9 @@ struct wait_monitor {
     struct op test;
     /* True if `count` is valid.  Only a condition such as "count(slots/) < 3" can have a count. */
     bool has_count;
-    /* The number of keys in the condition's range, such as "slots/".  Evaluating the condition sets
-     * the number.  Each created or deleted key then adjusts it, so the range need not be counted
-     * again. */
+    /* The number of keys in the condition's range, such as "slots/".  The monitor's watch adds 1
+     * for each created key and subtracts 1 for each deleted key, so the range need not be counted
+     * again after every change. */
     int64_t count;
     struct monitor_watch {
         struct wait_monitor *monitor;

@@ -6,7 +6,10 @@
  *
  * While the condition keeps holding, the writes are submitted in *rounds*: first 1 write, then 2,
  * then 4, and so on.  A round begins when the previous one has ended.  So few attempts are wasted
- * if only one write can succeed, yet a thousand writes need only ten rounds if all can. */
+ * if only one write can succeed, yet a thousand writes need only ten rounds if all can.
+ *
+ * Other modules call this file's callbacks while they iterate over their own lists.  So a callback
+ * must not submit a request or free a wait queue.  It leaves that to waiters_run. */
 #include "waiters.h"
 
 #include "access.h"
@@ -40,9 +43,9 @@ enum {
     /* The interval grows by 1 ms for every SCANNED_PER_MS waiting writes, to limit the scans' share
      * of the processor time. */
     SCANNED_PER_MS = 64,
-    /* Limits on the number and total size of the waiting writes that are submitted at the same
-     * time.  Far more writes may wait than the node's write queues can hold, and all of them may
-     * wake at once. */
+    /* When a condition comes true, the writes that waited for it wake up and are executed.  There
+     * may be far more of them than the node's write queues can hold.  So limit the number and total
+     * size of those that execute at the same time. */
     IN_FLIGHT_MAX = PROPOSALS_MAX / 16,
     IN_FLIGHT_BYTES_MAX = PROPOSALS_BYTES_MAX / 16,
 
@@ -112,13 +115,14 @@ struct wait_queue {
     /* How many of `waiters` are writes that followers have forwarded to this leader. */
     uint32_t n_forwarded;
     uint32_t n_attempting; /* How many of `waiters` are submitted and have not completed yet. */
-    /* The writes are submitted in rounds.  If `n_completed` writes of this round have completed,
-     * the next round submits 2 * `n_completed` writes. */
+    /* How many writes of the current round have completed.  The waiting writes are submitted in
+     * rounds of 1, 2, 4, ... writes, until a write finds the condition false.  Starting small
+     * avoids wasting log entries if only one write can succeed.  Doubling drains a long queue
+     * quickly. */
     uint32_t n_completed;
-    /* The newest revision that a write from this queue has returned.  The node must apply this
-     * revision before it tests whether the remaining writes can succeed.  Otherwise a follower
-     * could test outdated data, because it can get a result from the leader before it applies the
-     * write. */
+    /* The highest revision in the results of this queue's completed writes.  The next test of the
+     * queue's condition waits until the local state has reached this revision.  Otherwise a lagging
+     * follower could still see, for example, a job that one of those writes has already popped. */
     uint64_t min_revision;
 };
 
@@ -288,9 +292,10 @@ static void finish(struct waiter *waiter, enum err err)
     bool reached_state_machine = op->write.result != NULL;
     /* The state machine rejects a bad token before it looks up the write's idempotency key. */
     bool was_key_looked_up = reached_state_machine && err != ERR_UNAUTHENTICATED;
-    /* `may_be_applied` means that the write was once sent to a leader that never answered.  The
-     * state machine finds out whether that leader applied the write by looking up the idempotency
-     * key.  If it did not get that far, the outcome is unknown. */
+    /* An earlier attempt may have gone to a leader that never answered (`may_be_applied`).  The
+     * state machine finds out whether that attempt took effect when it looks up the idempotency key
+     * for the current attempt.  If the current attempt did not get that far, the outcome is
+     * unknown. */
     if (waiter->may_be_applied && !was_key_looked_up) {
         op->write.result = NULL;
         op->outcome = OUTCOME_UNKNOWN;
@@ -402,8 +407,9 @@ static void begin_round(struct node *node, struct wait_queue *queue)
     queue->n_completed = 0;
     wait_monitor_forget(&queue->monitor);
     TAILQ_FOREACH_SAFE (waiter, &queue->waiters, link, next) {
-        /* Consecutive writes from one follower count as a single write against `n_to_submit`,
-         * because the follower has already limited how many it forwards at once. */
+        /* `n_to_submit` limits how many writes are tried at once.  A follower has already applied
+         * such a limit to the writes that it forwards.  Do not limit them twice: count consecutive
+         * writes from one follower as one. */
         bool is_next_from_same_follower =
             next != NULL && is_forwarded(waiter) && next->follower == waiter->follower;
         if (!is_next_from_same_follower)
@@ -414,9 +420,11 @@ static void begin_round(struct node *node, struct wait_queue *queue)
     }
 }
 
-/* Call when the condition of `queue` has turned out to be false.  Answers each forwarded write in
- * `queue` with ERR_NOT_READY, without a log entry.  The follower that sent the write keeps it, and
- * forwards it again when the condition holds. */
+/* Replies ERR_NOT_READY, without a log entry, to the writes in `queue` that came from followers.
+ * Each follower then watches the condition in its own state, and retries.  The leader's own writes
+ * stay queued.
+ *
+ * Call on the leader, after a test has found the queue's condition false. */
 static void refuse_forwarded(struct node *node, struct wait_queue *queue)
 {
     const struct command_result result = { .err = ERR_NOT_READY,
@@ -446,8 +454,9 @@ static void step_queue(struct node *node, struct wait_queue *queue)
         wait_monitor_cancel_test(monitor);
     if (monitor->state == MONITOR_TESTING || queue->n_attempting > 0)
         return;
-    /* A follower that has forwarded a write to this queue expects a prompt reply.  So test the
-     * condition for such a write now, instead of waiting for a key to change. */
+    /* A follower that has forwarded a write expects a prompt reply, so test the condition now
+     * instead of watching for changes.  If the test fails, refuse_forwarded replies
+     * ERR_NOT_READY. */
     bool follower_awaits_reply = queue->n_forwarded > 0;
     bool needs_test = monitor->state == MONITOR_UNKNOWN ||
                       (monitor->state == MONITOR_WATCHING && follower_awaits_reply);
@@ -505,9 +514,9 @@ void waiters_submit(struct node *node, struct op *op)
 void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op)
 {
     struct waiters *all = node->waiters;
-    /* `op` can succeed only while a condition holds, such as "the queue has a job".  The leader
-     * normally queues `op` and tests the condition first, to avoid a useless log entry.  Skip that
-     * optimization if the queued writes already use too much memory. */
+    /* Normally the leader queues `op` and tests its wait condition first, to avoid a log entry for
+     * a write that is not ready.  That is only an optimization.  So if the queued writes from
+     * followers already use too much memory, submit `op` directly. */
     if (all->forwarded_bytes >= memory_budget(IN_FLIGHT_BYTES_MAX)) {
         writes_submit(node, op);
         return;
@@ -576,8 +585,8 @@ static void time_out(struct node *node, struct waiter *waiter)
         fail(waiter, ERR_OVERLOADED);
         return;
     }
-    /* Let the command run even if its condition is still false.  A transaction then takes its
-     * "else" branch. */
+    /* The wait has timed out, so clear the command's flag `must_be_ready` and submit it anyway.  If
+     * the awaited condition is still false, a transaction takes its "else" branch. */
     struct blob *flagged = write->command;
     write->command = command_encode_must_be_ready(blob_slice(flagged), false);
     waiter->idempotency_key = slice_of(NULL, 0);
@@ -604,6 +613,8 @@ static void check_waiter(struct node *node, struct waiter *waiter)
     /* The root token can become invalid without any change to the replicated state, so check that
      * token every time. */
     enum err err = op->credential.kind == CREDENTIAL_ROOT ? access_check(node, op) : OK;
+    /* At shutdown, most waiting writes fail because the watch on their keys fails.  A write whose
+     * condition is still being tested has no such watch, so fail it here. */
     if (node->modes.stopping)
         err = ERR_SHUTTING_DOWN;
     if (err != OK || is_cancelled(waiter)) {
@@ -694,8 +705,8 @@ uint64_t waiters_deadline(const struct node *node)
     struct waiters *all = node->waiters;
     if (all->n == 0)
         return UINT64_MAX;
-    /* While too many writes are in flight, waiters_run handles no timeouts, so do not wake up for
-     * them.  The next write that completes wakes the node. */
+    /* While too many writes are in flight, waiters_run does not time out any waiter, so ignore the
+     * waiters' deadlines.  The next write that completes wakes the node. */
     if (!may_attempt(all))
         return all->scan_ms;
     const struct waiter *first = RB_MIN(waiter_tree, &all->by_time);

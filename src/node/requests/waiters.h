@@ -29,15 +29,15 @@ void waiters_fini(struct node *node);
  * The write fails with ERR_OVERLOADED if there are already WATCHES_MAX waiting writes and watches
  * in total. */
 void waiters_submit(struct node *node, struct op *op);
-/* On the leader, takes a waiting write that `follower` has forwarded because the write's condition
- * seemed to hold there.  The write queues up with the leader's other waiters for the same
- * condition.  It fails with ERR_NOT_READY as soon as the leader finds the condition false.
+/* On the leader, submits a write that `follower` held back until the write's condition became true,
+ * and then forwarded.  The leader tests the condition again, and fails the write with ERR_NOT_READY
+ * if it is false.
  *
- * This saves log entries.  Suppose that one job arrives, and every follower forwards a pop for it.
- * The first pop enters the log and takes the job.  The others then fail without a log entry. */
+ * The second test avoids useless log entries.  Suppose that several followers each forward a write
+ * that waits to pop a queue, and the queue has one item.  Only the first write enters the log. */
 void waiters_submit_forwarded(struct node *node, raft_id follower, struct op *op);
-/* Submits the waiting writes whose condition now holds or whose wait has timed out.  Spends at most
- * the processor time budget in node->work. */
+/* Submits the waiting writes whose condition now holds or whose wait has timed out.  Stops when the
+ * budget of processor time in node->work is used up. */
 void waiters_run(struct node *node);
 /* Call when a snapshot has replaced the state.  The snapshot may have other roles and tokens, so
  * the permissions of all waiters are checked again. */

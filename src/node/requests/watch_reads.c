@@ -30,8 +30,8 @@ void watch_reads_clear(struct watch_reads *recent)
     recent->n_made = 0;
 }
 
-/* Empties the cache if entries were applied or the history was compacted since the last call.  The
- * cached reads may then be out of date. */
+/* Empties the cache if, since the last call, entries were applied or the node began to delete more
+ * of the compacted history.  The cached reads may then be out of date. */
 static void clear_if_state_changed(struct watch_reads *recent, const struct statemachine *sm)
 {
     if (recent->applied != statemachine_applied(sm) || recent->horizon != statemachine_horizon(sm))
@@ -101,9 +101,9 @@ static enum err read_anew(struct watch_reads *recent, struct node *node,
 enum err watch_reads_next(struct watch_reads *recent, struct node *node,
                           struct watch_cursor *cursor, uint64_t work_max, struct change_page **page)
 {
-    /* From the revision `previous_from` on, each change is returned together with the value that it
-     * replaced.  This read starts at `cursor->next`, so all lower values of `previous_from` give
-     * the same result.  Normalize them, so that more watches can share the read. */
+    /* Changes from the revision `previous_from` on are returned with the values that they replaced.
+     * If this read starts at revision 50, a `previous_from` of 10 or 20 has the same effect as 50.
+     * Use 50 then, so that such watches have equal queries and can share one read. */
     uint64_t previous_from = max_u64(cursor->previous_from, cursor->next.revision);
     const struct changes_query query = {
         .lower = cursor->lower,

@@ -39,7 +39,7 @@ struct watch_reads {
     unsigned n_made; /* The number of reads since the struct was last empty. */
     /* The cached reads are valid only while the state machine still has these two values. */
     raft_index applied;
-    uint64_t horizon; /* The oldest revision that compaction has left readable. */
+    uint64_t horizon; /* The oldest revision that is still readable (statemachine_horizon). */
 };
 
 /* Reads the next key changes from the history, starting at `cursor`, and advances the cursor.  Sets

@@ -251,16 +251,16 @@ static bool has_undispatched(const struct node *node)
  * (`no_wait`). */
 static bool is_at_end(const struct node *node, const struct watch_cursor *cursor)
 {
-    /* statemachine_revision includes a large delete that is still being applied.  Clients can
-     * already see that the keys are gone, so the watch must report the delete before it ends. */
+    /* A watch must report every change that reads can already see.  That includes a large delete
+     * that is still being applied, so statemachine_applied_revision would be too low here. */
     return cursor->no_wait && cursor->next.revision > statemachine_revision(node->sm);
 }
 
 /* Returns true if a watch with a key pattern has passed its deadline or was cancelled.
  *
- * watches_scan ends other overdue watches, but only while their key range has no new changes.  A
- * watch with a pattern could then run forever, if keys in its range keep changing but never
- * match. */
+ * Other watches need no such check: a change in their key range completes them, and watches_scan
+ * ends them if there is no change.  But with a pattern, keys in the range can keep changing without
+ * ever matching, and the watch would never end. */
 static bool is_overdue(struct node *node, const struct op *op)
 {
     return op->watch.cursor->match.size > 0 &&

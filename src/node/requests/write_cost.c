@@ -23,8 +23,8 @@ enum {
      * keep arriving.  The extension ends once the next expensive write has waited this long.
      * Otherwise a steady stream of ordinary writes could make that write time out. */
     BUSY_WAIT_US_MAX = 1000 * 1000,
-    /* The upper bound on the basic pause after an expensive write, before any extension.  A longer
-     * pause could make the next expensive write time out. */
+    /* The longest that the leader pauses after expensive writes, unless ordinary writes prolong the
+     * pause.  A longer pause could make the next expensive write time out. */
     PAUSE_US_MAX = 3 * 1000 * 1000,
     /* The leader proposes MODERATELY_EXPENSIVE writes in groups, and sizes each group to take about
      * this long to apply.  A larger group would delay ordinary writes too much. */

@@ -88,10 +88,9 @@ struct writes {
     /* The leader proposes MODERATELY_EXPENSIVE writes in groups.  It pauses after each group,
      * instead of after each write. */
     struct cost_groups groups;
-    /* The time at which this node finished applying the entry that precedes the latest group.  The
-     * time that the group takes to apply is measured from then, or from its commit if that is
-     * later. */
-    uint64_t before_group_us;
+    /* A lower bound on when this node began to apply the latest group of writes: the time at which
+     * it finished applying the log entry just before that group. */
+    uint64_t group_earliest_start_us;
     /* True if MODERATELY_EXPENSIVE writes are queued, and wait only for the time
      * `groups.due_ms`. */
     bool waits_for_group;
@@ -278,16 +277,16 @@ static void wait_for_space(struct node *node, struct op *op, uint64_t needed_byt
     node_wake(node);
 }
 
-/* Returns true if `op` renews a lease.  Such a keepalive is forwarded to the leader like a write,
- * but must never enter the log. */
+/* Returns true if `op` renews a lease without a log entry.  Such a request passes through this
+ * module only to reach the leader, which answers it directly (leases.h). */
 static bool is_keepalive(const struct op *op)
 {
     return command_has_type(blob_slice(op->write.command), COMMAND_KEEP_LEASE);
 }
 
-/* Queues the write for the next writes_run, and releases the disk space and queue capacity that
- * were reserved for it.  writes_run admits the write if this node is the leader, and otherwise
- * forwards it to the leader. */
+/* Puts the write aside until the next writes_run.  A leader will then check it like a new write
+ * (see admit), and a follower will forward it to the leader.  Because the write starts over, any
+ * disk space and queue capacity that were reserved for it are released. */
 static void defer(struct node *node, struct op *op)
 {
     struct op_list *queue = &node->writes->queues[is_keepalive(op) ? KEEPALIVES : NOT_ADMITTED];
@@ -598,10 +597,12 @@ static void run_as_leader(struct node *node)
      * write buffer is full. */
     if (node->n_log_writes > 0 || flush_limit_work(node, 1) == 0)
         return;
+    /* EXPENSIVE_READS is the class of writes that have to read much data when they are applied. */
     raft_index slow_entry = node->writes->expensive[EXPENSIVE_READS].index;
-    /* Propose nothing until a slow entry, such as a large delete, is fully applied.  Reads need not
-     * wait for that entry, because they treat its keys as already deleted.  A newer committed entry
-     * would force linearizable reads to wait for both entries. */
+    /* Propose nothing until the last slow entry, such as a large delete, is fully applied.  An
+     * entry committed behind the delete would block linearizable reads: they would have to wait for
+     * that entry, and so for the whole delete.  As long as the delete is the last entry, reads can
+     * proceed, because they treat its keys as gone early (statemachine_readable_index). */
     if (statemachine_applied(node->sm) < slow_entry)
         return;
     if (expensive_is_due(node, EXPENSIVE_READS)) {
@@ -723,15 +724,15 @@ void writes_applied(struct node *node, const struct record *record,
     struct writes *w = node->writes;
     resolve_proposed(node, record->index, record->term, result);
     if (record->index + w->groups.size == w->expensive[MODERATELY_EXPENSIVE].index)
-        w->before_group_us = node_now_us(node);
-    /* If `record` was an expensive write, start a pause in proportion to the time that the write
-     * has taken until now.  That time must include formatting the response, so this loop must come
-     * after resolve_proposed. */
+        w->group_earliest_start_us = node_now_us(node);
+    /* If `record` was an expensive write, or the last of a group of them, delay the next such write
+     * in proportion to how long this one took.  resolve_proposed above formats the response, and
+     * must run first so that its time counts too. */
     for (int i = 0; i < NOT_EXPENSIVE; i++) {
         if (w->expensive[i].index != record->index)
             continue;
         if (i == MODERATELY_EXPENSIVE)
-            cost_groups_applied(&w->groups, max_u64(node->committed_us, w->before_group_us),
+            cost_groups_applied(&w->groups, max_u64(node->committed_us, w->group_earliest_start_us),
                                 node_now_us(node));
         else
             cost_pause_begin(&w->expensive[i].pause, w->expensive[i].proposed_us,
@@ -802,11 +803,15 @@ static bool is_outdated(const struct node *node, const struct op *op)
 {
     if (op->write.only_term != 0 && op->write.only_term != node->term)
         return true;
-    /* A write that a follower has forwarded to this node has `local_only` set.  If the write has an
-     * idempotency key, the follower resends it to the new leader, so this node must drop its own
-     * copy.  The key alone would not prevent a second execution, because idempotency keys
-     * expire. */
-    return op->write.local_only && command_has_idempotency_key(blob_slice(op->write.command));
+    /* `local_only` (do not forward) is set on the writes that followers have forwarded to this
+     * node, and on those that this node has generated itself. */
+    bool may_be_from_follower = op->write.local_only;
+    /* If the write has an idempotency key, the follower resends it to the new leader, so drop this
+     * copy.  Otherwise the write could be executed twice:
+     *   1. The resent copy is executed, and the client gets its answer.
+     *   2. The client tells the cluster to forget the idempotency key.
+     *   3. This copy is proposed, and is no longer recognized as a duplicate. */
+    return may_be_from_follower && command_has_idempotency_key(blob_slice(op->write.command));
 }
 
 static void resend_repeatable(struct node *node)

@@ -44,12 +44,11 @@ struct op *writes_take_keepalive(struct node *node);
  * a batch or to pause between groups of expensive writes.  Returns UINT64_MAX if there is no such
  * delay. */
 uint64_t writes_deadline(const struct node *node);
-/* Returns true if two queues are empty: the writes that the leader has yet to check, and the writes
- * that are ready for its next batch.  A leader that is shutting down hands over the leadership once
- * both are empty.
+/* Returns true if the leader has no newly arrived writes, and no writes ready for its next batch.
+ * A leader that is shutting down waits for this before it hands over the leadership.
  *
- * The other queues do not count.  They hold keepalives, writes that wait for disk space, and
- * checked writes that are held back because they are expensive to apply. */
+ * Ignores lease keepalives, writes that wait for disk space, and writes that the leader is delaying
+ * because they are expensive to apply. */
 bool writes_none_await_proposal(const struct node *node);
 /* Fails the writes whose deadline has passed at `now_ms`. UINT64_MAX fails all writes. */
 void writes_expire(struct node *node, uint64_t now_ms);

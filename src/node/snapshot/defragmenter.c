@@ -54,8 +54,8 @@ static const char INSTALL_ROW[] = "install";
 
 enum phase {
     IDLE,
-    /* Waits until the state is flushed to its file, and that file no longer holds the compacted
-     * versions of keys. */
+    /* Waits until the state is flushed to its file, and the old versions of keys that compactions
+     * have discarded are gone from that file. */
     FLUSHING,
     /* Waits until the log has dropped the entries that the flushed state covers. */
     DROPPING,
@@ -64,8 +64,8 @@ enum phase {
      * node->modes.rewriting prevents new flushes. */
     PAUSING,
     REWRITING_STATE,
-    /* Waits until the log store has durably recorded that the copy of the state is to be installed.
-     * After a crash, that record makes the node finish the installation. */
+    /* Waits until the decision to install the rewritten state file is durable in the log store.
+     * After a crash, the node finds that decision and finishes the installation. */
     SAVING,
     INSTALLING,
 };

@@ -133,14 +133,15 @@ void fetch_start(struct node *node)
     node->fetch = memory_new(sizeof *node->fetch);
 }
 
-/* Converts `n` election timeouts to milliseconds.  If the network or the disks are slow, the result
- * is stretched to match their measured latency. */
+/* Converts `n` election timeouts to milliseconds.  The result is larger if Raft has measured a slow
+ * network or slow disks. */
 static uint64_t timeouts_ms(const struct node *node, uint32_t n)
 {
-    raft_msec round_trip_ms = raft_network_timeout(node->raft);
-    raft_msec round_trip_and_disk_ms = raft_commit_timeout(node->raft);
-    /* The peer may have to finish a disk write before it answers, so allow time for one. */
-    return (n - 1) * round_trip_ms + round_trip_and_disk_ms;
+    raft_msec timeout_ms = raft_network_timeout(node->raft);
+    raft_msec timeout_with_disk_ms = raft_commit_timeout(node->raft);
+    /* The peer may have to finish a disk write before it answers, so one of the `n` timeouts
+     * includes the disk latency. */
+    return (n - 1) * timeout_ms + timeout_with_disk_ms;
 }
 
 static uint32_t chunk_size(const struct node *node)
@@ -213,9 +214,9 @@ static raft_index min_useful_index(const struct node *node)
     /* A node that has lost its state needs a snapshot that leaves no gap before its log. */
     if (node->modes.stateless)
         return max_u64(raft_first_index(node->raft), 2) - 1;
-    /* A node with a full disk may have to delete its state to make room for the snapshot.  That is
-     * safe only if the snapshot includes every entry that the node has acknowledged, so require a
-     * snapshot from beyond the end of the log. */
+    /* A node with a full disk may have to delete its state to make room for the snapshot.  To
+     * protect acknowledged entries, is_state_dispensable allows that only if the snapshot's index
+     * is greater than the log's last index.  So ask for such a snapshot. */
     if (space_is_stalled(node))
         return raft_last_index(node->raft) + 1;
     return statemachine_applied(node->sm) + 1;
@@ -449,8 +450,9 @@ static bool core_accepts(struct node *node)
         .set_aside = term_history_compare(node, fetch->terms, &fetch->info),
     };
     bool must_keep_old_state = source.set_aside.what == SET_ASIDE_STATE;
-    /* The snapshot store was told at the start of the fetch whether to keep the old state
-     * (`sets_state_aside`).  If the need to keep it has arisen only since, reject the snapshot. */
+    /* The old state must be kept if it has data that the snapshot may lack.  But the installation
+     * keeps it only if that was planned when the fetch began (`sets_state_aside`).  If the need has
+     * arisen since, reject the snapshot. */
     bool would_lose_data = must_keep_old_state && !fetch->sets_state_aside;
     /* This node may have caught up through the log during the fetch. */
     bool is_newer = fetch->info.index > statemachine_applied(node->sm) &&

@@ -86,10 +86,10 @@ struct snapshot {
     /* While the snapshot is still being created (FILE_CREATING), only info.index is set.  The
      * finished snapshot will have at least that index. */
     struct snapshot_info info;
-    /* The revision of the last compaction that had been fully carried out in the state's file when
-     * the snapshot was requested.  The snapshot has none of the values that this compaction
-     * dropped. */
-    uint64_t swept;
+    /* The snapshot's history is compacted up to this revision, and the discarded values are
+     * physically gone.  A backup may reuse the snapshot only if this revision is high enough, so
+     * that the backup contains no discarded values. */
+    uint64_t compacted_revision;
     /* The encoded cluster configuration at info.index.  It is NULL if the state has not applied any
      * configuration entry from the log. */
     struct blob *configuration;
@@ -113,8 +113,8 @@ struct receiver {
     struct snapshot *snapshot;
     bool opening; /* True while the receiver waits for its snapshot to be ready. */
     bool wait_logged;
-    /* For a follower, the applied index that it sent in its request.  The snapshot must go beyond
-     * that index.
+    /* For a follower, the index that it sent in its request, which is normally its applied index.
+     * The snapshot must go beyond that index.
      *
      * For a backup, this node's applied index at the time of the request.  The snapshot must reach
      * that index, to include all earlier writes. */
@@ -125,9 +125,10 @@ struct receiver {
     uint64_t compacted;
     uint64_t max_size; /* The largest snapshot that the follower can store, or 0 for no limit. */
     uint64_t request, last_contact_ms, begun_ms;
-    /* True if the follower already had the snapshot's log entries when the transfer began.  A
-     * transfer normally ends once the follower has those entries.  This one must go on, because the
-     * follower may be replacing a damaged state. */
+    /* True if the follower's log already reached the snapshot's index when the transfer began.
+     * Normally a transfer is cancelled if log replication brings the follower up to that index.
+     * But this follower wants the snapshot for another reason, such as a damaged state, so its
+     * transfer must go on. */
     bool had_entries_at_start;
     bool complete; /* True once the last chunk has been sent to the follower. */
     uint64_t read; /* How many bytes were sent in this transfer. */
@@ -156,8 +157,7 @@ struct snapshot_sender {
     /* The index in `chunks` at which read_chunks begins.  It rotates, so that the same receiver is
      * not always served first when the transfer rate is limited. */
     uint32_t first_chunk;
-    /* The earliest time at which --snapshot-rate allows the next chunk for a follower.  After a
-     * pause, this time may lag up to BURST_US behind the clock, which permits a short burst. */
+    /* The earliest time at which --snapshot-rate allows the next chunk for a follower. */
     uint64_t next_us;
     struct transfer_pace pace;
     uint64_t check_ms;
@@ -324,7 +324,7 @@ static void create_snapshot(struct node *node, struct snapshot *snapshot, raft_i
     *snapshot = (struct snapshot){ .state = FILE_CREATING,
                                    .follower = follower,
                                    .info.index = statemachine_durable_index(node->sm),
-                                   .swept = statemachine_durable_swept(node->sm),
+                                   .compacted_revision = statemachine_durable_swept(node->sm),
                                    .space = snapshot_space_begin(node),
                                    .used_ms = node_now(node) };
     snapshot->job = (struct snapshot_job){ .type = SNAPSHOT_COPY,
@@ -349,7 +349,7 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
     if (is_backup) {
         bool are_rows_validated = snapshot->job.checks != NULL;
         bool is_recent_enough = snapshot->info.index >= receiver->applied;
-        bool are_compacted_values_gone = snapshot->swept >= receiver->compacted;
+        bool are_compacted_values_gone = snapshot->compacted_revision >= receiver->compacted;
         return are_rows_validated && is_recent_enough && are_compacted_values_gone;
     }
     /* Assume that an unfinished snapshot will do.  The checks below need its final index and
@@ -361,15 +361,16 @@ static bool is_usable_by(const struct node *node, const struct snapshot *snapsho
     return log_has_later_entries && is_ahead_of_follower && fits(receiver, snapshot->info.space);
 }
 
-/* Returns the lowest log index at which a snapshot for a follower may be taken.
+/* Returns the lowest log index that a snapshot for a follower must include.
  *
- * A snapshot is sent together with the cluster configuration at its index.  The state machine keeps
- * only the last configuration that it has applied, so the snapshot must not precede that one. */
+ * A snapshot is sent together with the cluster configuration at its index.  The state machine
+ * remembers only the last configuration that it has applied, so a snapshot from before that
+ * configuration could not be sent. */
 static raft_index min_snapshot_index(const struct node *node)
 {
     raft_index latest = configs_last_index(node);
-    /* A committed configuration is about to be applied, so the snapshot must not precede it
-     * either. */
+    /* If the latest configuration is committed, the state machine has applied it or soon will.  So
+     * the snapshot must include that configuration. */
     if (latest <= node->commit)
         return latest;
     raft_index last_applied_configuration = node->configs->at[0].index;
@@ -467,8 +468,9 @@ static bool choose_snapshot(struct node *node, struct receiver *receiver)
         return false;
     }
     if (chosen == NULL) {
-        /* A new snapshot is needed.  Delete the unused ones to make room.  The deletion runs in the
-         * background, so only a later call can use that room. */
+        /* A new snapshot is needed.  To make room, start deleting the snapshots that nobody is
+         * reading.  The deletion runs in the background, so only a later call can use their
+         * slots. */
         sender_drop_unused(node);
         const struct peer *peer = peers_find(node, receiver->follower);
         bool paused = peer != NULL && node_now(node) < peer->next_snapshot_ms;
@@ -634,9 +636,13 @@ static void read_chunks(struct node *node)
             chunk->state = CHUNK_NONE;
             continue;
         }
-        if (is_capped(node, chunk))
-            s->next_us = max_u64(s->next_us, saturating_sub(now_us, BURST_US)) +
-                         chunk->job.size * 1000000 / rate;
+        if (is_capped(node, chunk)) {
+            /* Delay the next chunk by the time that this chunk takes at `rate`.  After a pause,
+             * count that delay from up to BURST_US in the past, which allows a short burst above
+             * the rate. */
+            uint64_t start_us = max_u64(s->next_us, saturating_sub(now_us, BURST_US));
+            s->next_us = start_us + chunk->job.size * 1000000 / rate;
+        }
         transfer_pace_charge(&s->pace, now_us, chunk->job.size);
         if (chunk_due_us(node, chunk) > now_us)
             s->first_chunk = (first + i + 1) % CHUNKS_MAX;

@@ -22,10 +22,9 @@ struct transfer_pace {
     /* The average duration of a commit while no snapshot is being transferred, or 0 if that is not
      * known yet. */
     uint64_t usual_us;
-    /* `since_us` is the start of the current measuring interval, which lasts PACE_INTERVAL_US.
-     * `commits` is the number of commits up to that start, and `commits_us` is their total
-     * duration. */
-    uint64_t since_us, commits, commits_us;
+    uint64_t since_us; /* The start of the current measuring interval of PACE_INTERVAL_US. */
+    /* The number and the total duration of the commits from the node's start until `since_us`. */
+    uint64_t commits, commits_us;
     uint64_t bytes; /* How many bytes of snapshots were read in the current interval. */
 };
 

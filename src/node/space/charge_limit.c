@@ -62,8 +62,8 @@ static uint64_t stored_bytes(const struct node *node)
     return space_last_sample(node)->state.used_bytes + statemachine_unsaved_bytes(node->sm);
 }
 
-/* Returns true if the member has been down for a whole timeout.  A shorter time proves nothing,
- * because health_of on a new leader reports every member as down until it has heard from that
+/* Returns true if the member has been down for at least raft_commit_timeout.  HEALTH_DOWN alone
+ * proves nothing, because a new leader regards every member as down until it hears from that
  * member. */
 static bool is_down(const struct node *node, raft_id id)
 {
@@ -212,8 +212,8 @@ uint64_t charge_limit_lacking_bytes(const struct node *node)
     uint64_t needed = max_u64(limit->need.free_bytes, limit->waiter_bytes);
     uint64_t lacking = saturating_sub(needed, limit->quorum.with_leader.free_bytes);
     /* A nonzero result makes the caller discard history, which cannot be undone.  So return 0 until
-     * the free space of every live voter is known: one of them may have enough to complete a
-     * majority. */
+     * every live voter has reported its free space.  The missing reports may show that a majority
+     * has `needed` bytes free after all. */
     if (lacking == 0 || !knows_space_of_all_voters(node))
         return 0;
     struct leader_facts leader = leader_facts(node);

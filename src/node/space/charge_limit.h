@@ -53,7 +53,7 @@ uint64_t charge_limit_lacking_bytes(const struct node *node);
 
 /* Returns how many more bytes can be stored on both data nodes, in a cluster of two data nodes and
  * a witness (a voter without data).  Beyond that amount, writes would have only one copy.  Returns
- * UINT64_MAX in any other cluster, and while either data node is down or lags behind. */
+ * UINT64_MAX in any other cluster, and while the other data node is down or lags behind. */
 uint64_t charge_limit_copies_free_bytes(const struct node *node);
 
 #endif

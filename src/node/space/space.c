@@ -147,8 +147,8 @@ const struct space_sample *space_sample_now(struct node *node)
         /* Keep the leader from counting this node among those that have space for a write. */
         sample->report.free_bytes = 0;
         bool is_needed_for_majority = node->modes.logs_only;
-        /* Report the log as full too, unless there is no majority without this node.  In that case
-         * even the deletes that would free space need this node's log in order to commit. */
+        /* Normally report the log as full too.  But if the majority depends on this node, the
+         * leader must keep sending entries here, so that deletes can commit and free space. */
         if (!is_needed_for_majority)
             sample->report.entry_bytes = 0;
     }
@@ -244,10 +244,11 @@ bool space_is_stalled(const struct node *node)
     return node->space->stalled_since_ms != 0;
 }
 
-/* A node that has no space to apply the log can catch up from a snapshot instead.  But the space
- * may be short only because another process (`pinned_by`) has an LMDB read transaction open, which
- * keeps free pages from being reused.  Do not ask for a snapshot then: the space returns when that
- * transaction ends. */
+/* A node that has no space to apply the log can catch up from a snapshot instead, because it may be
+ * able to delete its old state to make room.
+ *
+ * Do not ask for a snapshot while another process (`pinned_by`) has an LMDB read transaction open.
+ * That transaction keeps free pages from being reused, and the space returns when it ends. */
 bool space_needs_snapshot(const struct node *node)
 {
     const struct space *space = node->space;
@@ -268,9 +269,9 @@ bool space_reserve_for_log(struct node *node, uint64_t bytes)
     const struct store_space *file = &space->sample.log.space;
     /* The entries may leave most of their last page empty, so count one extra page. */
     bytes += file->page_bytes;
-    /* The estimate `appended_bytes` assumes that LMDB reuses freed pages.  While an old read
-     * transaction prevents that (`pinned_bytes` > 0), the estimate is too low, so measure the real
-     * free space before every append. */
+    /* `appended_bytes` estimates the space consumed since the last measurement, assuming that LMDB
+     * reuses freed pages.  An old read transaction prevents that reuse (`pinned_bytes` > 0), and
+     * appends then consume more.  In that case, measure the free space before every append. */
     bool is_sample_outdated =
         space->appended_bytes >= space_budget_step(file) || file->pinned_bytes > 0;
     if (is_sample_outdated || !log_can_append(space, bytes))

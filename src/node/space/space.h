@@ -59,12 +59,12 @@ void space_note_refusal(struct node *node);
 
 /* ---- the state */
 
-/* Keeps the state machine from changing more rows than the disk has space for.  `work` is the state
- * machine's budget of processor time, in units of about 50 ns.  Returns `work`, lowered if
- * necessary so that the budget runs out before the disk space does.
+/* Limits how many rows the state machine may change, so that the changes fit on the disk.  The
+ * function does so by returning `work`, lowered if necessary.  `work` is the state machine's budget
+ * of processor time, in units of about 50 ns, and changing a row costs at least WORK_ROW_MIN units.
  *
- * `entry_bytes` is the size of the log entry to be applied, whose values need disk space too.  Pass
- * 0 when deleting compacted history. */
+ * `entry_bytes` is the size of the log entry to be applied, whose values need disk space too.  It
+ * is 0 if the work is not to apply an entry, but to delete compacted versions of keys. */
 uint64_t space_limit_work(const struct node *node, uint64_t work, uint64_t entry_bytes);
 /* Returns true if the write buffer should be flushed now in order to free disk space. */
 bool space_wants_flush(const struct node *node);

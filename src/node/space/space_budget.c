@@ -115,16 +115,16 @@ struct log_budget space_budget_log(const struct log_facts *facts)
 /* ---- the state */
 
 enum {
-    /* A flush must leave this much of the disk free for the log.  A flush may use the other half of
-     * the reserve, so that a nearly full node can still apply committed entries. */
+    /* DISK_RESERVE_BYTES of the disk are normally kept free for the log.  A flush may use up to
+     * half of them, so that a nearly full node can still apply committed entries. */
     FLUSH_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
     /* On a copy-on-write file system, blocks that the store has preallocated are no guarantee of
      * space: after a file system snapshot, overwriting them needs new blocks.  So new data must
      * also fit into the disk's free space, with this many bytes left over. */
     COPY_ON_WRITE_LEAVES_DISK_BYTES = DISK_RESERVE_BYTES / 2,
-    /* If a transaction runs out of space after writing N bytes, it is rolled back and retried.  It
-     * may need more than N bytes in total.  So the state's file grows by WANTED_FACTOR * N, which
-     * lets even a large transaction succeed after few retries. */
+    /* If a write is waiting for N bytes of space, the node tries to allocate WANTED_FACTOR * N.
+     * The write may be a transaction that ran out of space halfway, and N is then only what it had
+     * needed so far.  With just N bytes, the retry would run out again at its next put. */
     WANTED_FACTOR = 2,
     /* With less free space than this, a burst of writes could soon fill the state file.  The node
      * then hurries to reclaim space (`is_tight`). */
@@ -147,9 +147,9 @@ struct state_budget space_budget_state(const struct state_facts *facts)
     uint64_t occupied = unusable + state_reserve(facts);
     uint64_t capacity_bytes = capacity(file, DISK_RESERVE_BYTES);
     uint64_t free_bytes = saturating_sub(capacity_bytes, occupied);
-    /* `charged` counts the bytes of all writes ever made, and `charge_limit` is how high that
-     * counter may go.  If the counter stood at 900 MB at the last flush, and the file has 100 MB
-     * allocated but not occupied, the limit is 1000 MB. */
+    /* The state machine adds each write's worst-case size to a running total, `charged`, and
+     * refuses a write that would take the total above `charge_limit`.  So let the total grow by as
+     * much as the file has free, `allocated_bytes - occupied`, counting from the last flush. */
     uint64_t charge_limit =
         saturating_sub(facts->flushed.charged + file->allocated_bytes, occupied);
     if (file->copies_on_write) {
@@ -214,7 +214,7 @@ uint64_t space_budget_rows(const struct state_stats *state, uint64_t flushable_b
 {
     uint64_t buffered = largest_flush(state, &buffer->open) + largest_flush(state, &buffer->sealed);
     /* Leave space for the values in the log entry that is about to be applied.  They take at most
-     * `chargeable_bytes`, because the state machine refuses a write that needs more. */
+     * `chargeable_bytes`, because the state machine refuses a write that adds more. */
     uint64_t values = min_u64(entry_bytes, buffer->chargeable_bytes);
     uint64_t left_pages = entry_bytes > 0 ? ENTRY_MARGIN_PAGES : SWEEP_MARGIN_PAGES;
     uint64_t spare =

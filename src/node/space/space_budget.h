@@ -66,16 +66,18 @@ struct state_budget {
      * reused while LMDB read transactions are open. */
     uint64_t occupied_bytes;
     uint64_t capacity_bytes; /* The size that the state file could reach on this disk. */
-    /* A ceiling for the state machine's counter `charged`, which sums the worst-case sizes of all
-     * writes so far.  Writes up to this ceiling fit into the disk blocks that the file already
-     * owns. */
+    /* The state machine keeps a running total, `charged`, of the worst-case sizes of all writes.
+     * The file has room for writes until that total reaches this limit.  For example, a total of
+     * 900 MB and room for 100 MB more give a limit of 1000 MB.  Unlike a number of free bytes, the
+     * limit stays valid while more writes are applied. */
     uint64_t charge_limit;
     /* How many bytes of new data the file could take if it grew to `capacity_bytes`.  This figure
      * ignores the changes in the write buffer, which will use some of the space when they are
      * flushed. */
     uint64_t free_bytes;
-    /* The most space that flushes may use.  It includes reserves that `free_bytes` excludes,
-     * because a node cannot refuse a write that is already committed. */
+    /* The most space that flushes may use.  A flush stores committed writes, and so must not fail.
+     * Unlike `free_bytes`, this figure therefore includes the space reserved for deletes, and half
+     * of the disk space reserved for the log. */
     uint64_t flushable_bytes;
     /* True if the state has so little free space that the node should reclaim space at once. */
     bool is_tight;

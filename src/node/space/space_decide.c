@@ -64,8 +64,9 @@ static uint64_t needed_by(const struct leader_facts *leader, const struct write_
         return 0;
     uint64_t with_headroom = write->charge + headroom(leader);
     bool is_worth_compacting = leader->history_bytes >= headroom(leader);
-    /* Using up the last free space would raise the alarm `no_space`.  So if a compaction can help,
-     * demand the headroom too.  A write that lacks it then waits for the compaction. */
+    /* A write that used up the last free space would raise the alarm `no_space`.  So if a
+     * compaction can help, make the write wait until there is room for the write plus a safety
+     * margin (headroom). */
     if (is_worth_compacting && compaction_may_help(leader, write, with_headroom))
         return with_headroom;
     return write->charge;
@@ -85,10 +86,12 @@ static bool has_guaranteed_space(const struct leader_facts *leader, const struct
     if (logged->charge_limit == CHARGE_LIMIT_UNSET || logged->quota != leader->configured_quota)
         return false;
     uint64_t total_before = logged->charged + write->pending_charge;
-    /* The state machine would refuse a write that takes the sum of all charges over its limit. */
+    /* A write's `charge` is the most disk space that it can take.  The state machine adds up the
+     * charges, and would refuse a write that takes the total above `charge_limit`. */
     if (total_before + write->charge > logged->charge_limit)
         return false;
-    /* The voters' latest reports of their disk space, if there are any, may set a lower limit. */
+    /* The voters may have less disk space now than when `charge_limit` was written to the Raft log.
+     * So check against their latest reports too, if there are any. */
     return !quorum->is_known ||
            total_before + needed_by(leader, write) <= quorum->with_leader.charge_limit;
 }
@@ -99,8 +102,9 @@ static bool successor_may_help(const struct leader_facts *leader, const struct w
                                uint64_t *free_bytes)
 {
     const struct space_report *others = &leader->quorum.without_leader;
-    /* This leader's disk is so full that it cannot even apply deletes.  Any member that still can
-     * is a better leader, so require no free space of the successor. */
+    /* A stalled leader has no space to apply any entry, not even a delete.  A successor without
+     * free space is still an improvement, because it can apply deletes, which use reserved
+     * space. */
     if (leader->is_stalled) {
         *free_bytes = 0;
         return true;
@@ -166,31 +170,35 @@ bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter)
 
 /* ---- the history */
 
-/* The leader discards old versions of keys (the history) until a majority of the voters has
- * `need.free_bytes` of disk space free.  This function adjusts that goal. */
+/* `need.free_bytes` is a target: the leader discards old versions of keys (the history) until a
+ * majority of the voters has that much free disk space.  Returns `need` with the target adjusted to
+ * the voters' current free space, and to `compacted`, the revision up to which the history is
+ * already discarded. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted)
 {
     const struct space_quorum *quorum = &leader->quorum;
     uint64_t data_bytes = leader->logged.data_bytes;
 
-    /* The goal was raised to make room for a refused write.  If compacting all history up to the
-     * refusal was not enough, that write may never fit.  Lower the goal to the normal safety
-     * margin, or the leader would keep discarding all new history. */
+    /* A refused write may have raised the target.  Once the history from before that refusal is
+     * compacted, lower the target to the normal margin of free space, headroom().  If the write can
+     * never fit, its target would never be reached, and the leader would keep discarding all new
+     * history. */
     bool is_compacted_up_to_refusal = compacted >= need.refused_revision;
     if (is_compacted_up_to_refusal)
         need.free_bytes = min_u64(need.free_bytes, headroom(leader));
 
-    /* Clients may have deleted data to make space, but deleted values stay on disk until the
-     * history is compacted.  Set a nonzero goal, which starts a compaction if space is short. */
-    bool has_data_shrunk = data_bytes + headroom(leader) <= need.peak_data_bytes;
-    if (has_data_shrunk)
+    uint64_t min_deleted_bytes = headroom(leader);
+    bool has_deleted_enough = data_bytes + min_deleted_bytes <= need.peak_data_bytes;
+    /* Deleted values stay on disk until the history is compacted.  So after clients have deleted
+     * data from a full cluster, raise `need.free_bytes` above 0, which makes the leader compact. */
+    if (has_deleted_enough)
         need.free_bytes = max_u64(need.free_bytes, headroom(leader));
     bool is_full = quorum->with_leader.free_bytes < headroom(leader);
     need.peak_data_bytes = is_full ? max_u64(need.peak_data_bytes, data_bytes) : data_bytes;
 
-    /* Drop the goal once a majority of the voters has the space.  The majority need not include
-     * this leader, because one of its members could take over and accept the writes. */
+    /* Stop compacting once a majority of the voters has `need.free_bytes` free.  A majority without
+     * this leader will do, because the leadership can move to a voter that has the space. */
     uint64_t free_bytes =
         max_u64(quorum->with_leader.free_bytes, quorum->without_leader.free_bytes);
     if (need.free_bytes <= free_bytes)
@@ -219,8 +227,8 @@ bool space_decide_flush(const struct flush_facts *facts)
 {
     bool has_much_history = facts->history_bytes >= facts->free_bytes / HISTORY_DIVISOR;
     bool is_worth_reclaiming = facts->is_tight || has_much_history;
-    /* Old versions of keys that were deleted (swept) in the write buffer stay on disk until the
-     * next flush.  So flush now if their space is worth reclaiming. */
+    /* Deleting old versions of keys (a sweep) frees disk space only once the deletions are flushed
+     * from the write buffer to the file.  So flush now if that space is worth reclaiming. */
     bool frees_history = facts->has_unflushed_sweep && is_worth_reclaiming;
     bool releases_reserved_space = facts->unflushed_charge > facts->free_bytes / UNFLUSHED_DIVISOR;
     /* A flush also helps a log that is short of space, because the log can drop an entry only after
@@ -244,8 +252,9 @@ bool space_decide_report(const struct space_report *now, const struct space_repo
 
 enum {
     /* The read transaction of an outgoing snapshot or backup pins freed pages: LMDB cannot reuse
-     * them.  The pinned space may always grow by this much during a transfer, so that a backup can
-     * run on a full disk. */
+     * them.  While a transfer makes progress, the pinned pages may grow by this many bytes from its
+     * start, even on a full disk.  Without this allowance, a backup of a full node would be
+     * aborted. */
     PINNED_BYTES_ALLOWED = 1024 * 1024,
     /* An outgoing snapshot's read transaction keeps LMDB from reusing freed pages.  Once those
      * pages exceed 1/SPOOL_DIVISOR of the snapshot's size, it pays to copy the snapshot to a
@@ -270,11 +279,11 @@ static bool must_abort_read_txn(const struct snapshot_facts *facts)
     if (facts->is_node_stalled)
         return true;
     if (facts->is_file_replaced) {
-        /* The snapshot's read transaction keeps a replaced state file on the disk.  Abort only if
-         * that file is larger than the free space, and waiting is pointless or risky. */
-        bool is_waiting_pointless = facts->is_receiver_stalled;
-        bool is_waiting_risky = facts->is_tight;
-        return facts->file_bytes > facts->free_bytes && (is_waiting_pointless || is_waiting_risky);
+        /* The state file has been replaced, but the old file stays on disk until this transfer
+         * ends.  Aborting would free the old file's space.  That is worth considering only if it
+         * would more than double the free space. */
+        bool is_old_file_large = facts->file_bytes > facts->free_bytes;
+        return is_old_file_large && (facts->is_receiver_stalled || facts->is_tight);
     }
     bool pins_ever_more = facts->pinned_bytes > facts->pinned_at_start_bytes + PINNED_BYTES_ALLOWED;
     return facts->pinned_bytes > facts->free_bytes &&

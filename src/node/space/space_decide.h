@@ -1,11 +1,11 @@
 /* space_decide.h - pure functions that make the decisions about disk space.  Their inputs come from
- * space_budget.h, and their callers carry out the decisions (docs/internals/SPACE.md, third stage).
+ * space_budget.h, and their callers carry out the decisions (docs/internals/SPACE.md).
  *
  * Terms used in this file:
  *   charge         the most bytes that one write can add to the state's file
  *   charge limit   a cap on the sum of the charges of all writes so far; the members
  *                  guarantee disk space for the writes up to this cap
- *   step           64 pages, the smallest amount of space that is worth acting on */
+ *   step           64 pages, the unit in which safety margins and thresholds are given */
 #ifndef NODE_SPACE_SPACE_DECIDE_H
 #define NODE_SPACE_SPACE_DECIDE_H
 
@@ -56,9 +56,9 @@ enum write_verdict {
     /* A majority of the voters has allocated disk space for the write, so the leader proposes
      * it. */
     WRITE_ADMIT,
-    /* The write waits until the members have preallocated space for it, and the leader has raised
-     * the charge limit to match.  Chosen if a majority has enough free disk space, or has not
-     * reported its space yet. */
+    /* The write waits until the members have preallocated disk space for it, and the leader has
+     * appended a log entry that raises the limit on stored data (`charge_limit`).  Chosen if the
+     * disks of a majority have room for the write, or if their free space is not known yet. */
     WRITE_WAIT_FOR_LIMIT,
     /* Only the leader lacks space, so it transfers the leadership while the write waits. */
     WRITE_HAND_OVER,
@@ -90,13 +90,13 @@ struct write_decision space_decide_write(const struct leader_facts *leader,
  * a write is waiting for space. */
 bool space_decide_new_limit(const struct leader_facts *leader, bool has_waiter);
 
-/* ---- on the leader: when the history of old versions is compacted early, to make space */
+/* ---- on the leader: when to compact the history of old versions, to make space */
 
 /* What the leader remembers about a lack of disk space.  A zeroed struct means that there is enough
  * space. */
 struct compaction_need {
-    /* The goal of an early compaction: a majority of the voters should have this many bytes free.
-     * Reset to 0 once the goal is reached. */
+    /* The leader compacts the history until a majority of the voters has this many bytes free.
+     * Reset to 0 once that goal is reached. */
     uint64_t free_bytes;
     /* The state machine's revision when the leader last refused a write for lack of space. */
     uint64_t refused_revision;
@@ -106,16 +106,17 @@ struct compaction_need {
     uint64_t peak_data_bytes;
 };
 
-/* Decides how much free disk space the leader should aim for by compacting the history.  The goal
- * is the result's `free_bytes`, which is 0 if there is enough space.
+/* Decides whether the leader should compact the history to gain disk space.  The result's
+ * `free_bytes` is the amount of free space to aim for, or 0 if no compaction is needed.
  *
- * `need` is the result of the previous call, plus any refusal of a write that was noted in it
- * since.  `compacted` is the revision up to which the history is already compacted. */
+ * `need` is the result of the previous call, which the caller keeps.  `compacted` is the revision
+ * up to which the history is already compacted. */
 struct compaction_need space_decide_need(const struct leader_facts *leader,
                                          struct compaction_need need, uint64_t compacted);
 
-/* Returns true if a majority without this leader has `needed_bytes` free, plus a margin.  Changing
- * the leader then solves the lack of space. */
+/* Returns true if the other voters can form a majority in which each has `needed_bytes` free.
+ * Changing the leader then solves the lack of space.  Each voter must also have a margin to spare
+ * (SUCCESSOR_EXTRA_STEPS), so that the leadership does not bounce between nearly full members. */
 bool space_decide_others_suffice(const struct leader_facts *leader, uint64_t needed_bytes);
 
 /* ---- on every member */
@@ -130,8 +131,8 @@ struct flush_facts {
     /* True if compacted versions of keys have been deleted in the write buffer, but not yet in the
      * state's file. */
     bool has_unflushed_sweep;
-    /* True if the state has so little free space (under 16,384 pages) that space should be
-     * reclaimed at once. */
+    /* True if the state's file can take less than 16,384 more pages of data, even if it grows as
+     * far as the disk allows. */
     bool is_tight;
     bool is_log_short; /* True if the log is short of space and needs to drop its old entries. */
     /* True if the write buffer must not take more changes, because flushing it might then need more

@@ -24,14 +24,15 @@ struct log_facts space_measure_log(const struct node *node, struct log_stats *st
  * the value from before the flush. */
 static uint64_t used_bytes_during_flush(const struct state_stats *now, uint64_t used_before)
 {
-    /* On a copy-on-write file system, a flush that frees pages lowers both `used_bytes` and the
-     * file's allocated size.  The free space is computed as their difference, so the new allocated
-     * size must be paired with the new `used_bytes`. */
+    /* On a copy-on-write file system, the store computes its allocated size as `now->used_bytes`
+     * plus a reserve.  If the flush has freed pages, subtracting the larger `used_before` from that
+     * size would show too little free space.  So return the new value. */
     bool has_shrunk = now->used_bytes < used_before;
     if (now->space.copies_on_write && has_shrunk)
         return now->used_bytes;
-    /* `now->used_bytes` may already include writes that the state machine still counts as
-     * unflushed.  Use the old value, so that those writes are not counted twice. */
+    /* Otherwise keep the old value.  The writes that are being flushed are still counted separately
+     * as unflushed, and `now->used_bytes` may already include them, which would count them
+     * twice. */
     return used_before;
 }
 

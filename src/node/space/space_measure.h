@@ -1,5 +1,5 @@
-/* space_measure.h - the first step of space management (docs/internals/SPACE.md): collects facts
- * from the two stores, the disk and the state machine.  These functions decide nothing. */
+/* space_measure.h - collects facts about disk space from the log store, the state store, the file
+ * system and the state machine.  These functions decide nothing (docs/internals/SPACE.md). */
 #ifndef NODE_SPACE_SPACE_MEASURE_H
 #define NODE_SPACE_SPACE_MEASURE_H
 

@@ -41,9 +41,11 @@
 #include <sys/param.h>
 
 enum {
-    POLL_MS = 10, /* How often we check whether a DNS lookup or the whois requests have finished. */
-    /* The pause between two rounds of discovery (a DNS lookup and the whois requests).  It grows
-     * from the minimum to the maximum while the results do not change. */
+    /* How often we check whether a DNS lookup or the GET /raft/whois requests have finished. */
+    POLL_MS = 10,
+    /* The pause between two rounds of discovery.  A round looks up the DNS name, and asks each
+     * address which node it is.  The pause grows from the minimum to the maximum while the results
+     * do not change. */
     PAUSE_MIN_MS = 250,
     PAUSE_MAX_MS = 4000,
     REQUEST_TIMEOUT_MS = 2000,

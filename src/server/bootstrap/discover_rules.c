@@ -6,8 +6,8 @@
  *
  * A node is in one of three states, and reports its state to any node that asks:
  *
- *   waiting      It has just started, or has withdrawn its offer.
- *   ready for S  It has offered to bootstrap with exactly the set of raft addresses S.
+ *   waiting      It has just started, or is no longer ready.
+ *   ready for S  It offers to bootstrap with exactly the set of raft addresses S.
  *   member       It has a data directory.  This state is final.
  *
  * The rules:
@@ -17,9 +17,10 @@
  *        - A member reports that its cluster began with S, and that this node has yet to start.
  *   2. A node that is ready for S asks all other nodes of S for their states again.  It bootstraps
  *      with S if all are *committed* to S: ready for S, or in the cluster that began with S.
- *   3. A node may withdraw its offer for S, but other nodes may already have acted on the offer.
- *      So it turns to another set or cluster only once it knows that no majority of S is committed
- *      to S.  If S has three nodes, one of the other two must report that it is not committed.
+ *      All these answers must come from the same round of questions.
+ *   3. A node may stop being ready for S, but others may already have bootstrapped with S.  So
+ *      before it turns to another set or cluster, it must know that no majority of S is committed.
+ *      For example, if A leaves S = {A, B, C}, then B or C must report that it is not committed.
  *
  * docs/internals/MEMBERSHIP.md, "Finding the others", has the proof and its limits. */
 #include "discover_rules.h"
@@ -298,8 +299,9 @@ static void remember_contacts(struct discovery *discovery, const struct round *r
     known->n = 0;
     for (uint32_t i = 0; i < round->n && known->n < CONTACTS_MAX; i++) {
         const struct whois_reply *reply = &round->replies[i];
-        /* This node has offered to form a cluster with the nodes in `ready` or `withdrawn`.  It
-         * must keep asking them, to learn whether they have formed that cluster. */
+        /* This node offers to form a cluster with the nodes in `ready`.  It made the same offer to
+         * the nodes in `withdrawn`, and then took it back.  Either group may have acted on the
+         * offer, so keep asking both whether they have formed a cluster. */
         bool is_in_offer = has(&discovery->ready, reply->raft_addr) ||
                            has(&discovery->withdrawn, reply->raft_addr);
         /* An address that has not answered may belong to one of those nodes. */

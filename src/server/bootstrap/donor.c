@@ -85,10 +85,12 @@ static bool is_for_other_loss(const struct donor_offer *offer)
     return offer->joiner_loss_id != 0 && offer->joiner_loss_id != offer->loss_id;
 }
 
+/* Returns the reason why this node must stop serving its restored backup, or NULL to go on. */
 const char *donor_judge_offer(const struct donor_offer *offer)
 {
-    /* With another voter, the copy has become the cluster's data, and the donor can no longer admit
-     * a node without that voter. */
+    /* Once a second node is a voter, the restored backup has become the cluster's live data, so
+     * keep it.  This node can then no longer hand the data out on its own, because adding a member
+     * needs a Raft majority. */
     if (offer->other_voters > 0)
         return NULL;
     if (is_for_other_loss(offer) && !offer->has_just_admitted)
@@ -302,12 +304,14 @@ const char *donor_find_outdated(const struct process *process)
     return donor_judge_offer(&offer);
 }
 
-/* Returns the loss that a request to join names, or 0.  Without the JSON content type, the request
- * may come from a web page, and the API will refuse it. */
+/* Returns the "loss_id" in the body of a join request, or 0 if there is none.  That id identifies
+ * the disaster in which, according to the sender, all nodes lost their data. */
 static uint64_t read_loss_id(struct http_request *request)
 {
     uint64_t id;
     const char *type = http_request_header(request, "Content-Type");
+    /* Ignore a request with another content type: a web page may have forged it (CSRF).  The API
+     * will refuse that request. */
     if (type == NULL || strcmp(type, "application/json") != 0)
         return 0;
     struct slice body = http_request_body(request);

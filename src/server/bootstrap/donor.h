@@ -17,22 +17,19 @@
  * The donor never takes step 4 while any node reports that it has data.
  *
  * A copy that is left lying around would bring back outdated data in a later disaster.  So the
- * donor deletes an unused copy in two cases:
+ * donor deletes an unused copy in three cases:
  *   - The donor's process starts.
  *   - The copy is an hour old, and some node reports that it has data.
+ *   - The donor has made the copy itself, and then finds a node with data, or a new loss id.
  *
- * The nodes may also get their own disks back, accept writes, and lose the disks again.  The backup
- * is then newer than a copy from the first loss.  The donor cannot rely on seeing that happen,
- * because it may be down or cut off meanwhile.  So each loss has an id (discovery_loss_id), and a
- * copy is bound to one loss: when the donor begins to restore it, or else starts on it.  An empty
- * node names the loss that it sees in its request to join.  If that is another loss, the donor
+ * A disaster can also strike twice, unseen by the donor: the nodes get their disks back, accept
+ * writes, and lose the disks again.  A copy from the first disaster lacks those writes.  The *loss
+ * id* tells the two disasters apart.  It is the sum of random numbers that the empty nodes pick
+ * each time they start (discovery_loss_id).  The donor remembers the loss id for its copy, and each
+ * empty node sends the loss id that it sees when it asks to join.  If the two differ, the donor
  * refuses the node, gives up the copy, and stands by again.
  *
- * A request describes the past, though.  A node may have restarted just before another node was
- * admitted.  If the donor gave up then, the admitted node would keep a data directory of a cluster
- * that no longer exists, and the cluster would never count as lost again.  So shortly after an
- * admission, the donor only refuses the request.  The refused node asks all nodes again, finds the
- * admitted node, and then joins without naming a loss. */
+ * docs/internals/MEMBERSHIP.md, "After the loss of all disks", has the details and exceptions. */
 #ifndef SERVER_BOOTSTRAP_DONOR_H
 #define SERVER_BOOTSTRAP_DONOR_H
 
@@ -46,8 +43,9 @@ struct round;
 enum {
     DONOR_COPY_LIFETIME_MS = 60 * 60 * 1000,
     DONOR_RESTORE_AGAIN_MS = 60 * 1000,
-    /* The loss that a request to join names was seen at most this long ago.  The node repeats its
-     * request for DISCOVER_AGAIN_MS; the rest covers the timeouts of its round and its requests. */
+    /* How old the information in a join request can be.  The sender polls the other nodes, finds
+     * them all without data, and then repeats its request for DISCOVER_AGAIN_MS.  This limit adds
+     * time for the timeouts of the poll and of the requests. */
     DONOR_LOSS_AGE_MAX_MS = 60 * 1000,
 };
 
@@ -55,10 +53,11 @@ struct donor_facts {
     bool has_member; /* True if the latest poll of the other nodes found a cluster member. */
     /* The number of consecutive polls in which all nodes have answered that they have no data. */
     uint32_t lost_rounds;
-    uint64_t loss_id; /* The loss that the last round has shown, or 0. */
+    uint64_t loss_id; /* The loss id from the latest poll, or 0 (discovery_loss_id). */
     bool has_copy;
     uint64_t copy_age_ms;
-    /* The loss for which the donor itself has made the copy, or 0 if an operator has made it. */
+    /* The value of `loss_id` when the donor began to restore the backup, or 0 if an operator has
+     * restored it. */
     uint64_t copy_loss_id;
     bool may_restore; /* True if this node may restore the backup by itself (--restore-from). */
     bool has_failed;  /* True if the last restore has failed, `failure_age_ms` ago. */
@@ -67,22 +66,22 @@ struct donor_facts {
 
 enum donor_action { DONOR_WAIT, DONOR_RESTORE, DONOR_START, DONOR_DISCARD };
 
-/* Records in `facts` whether the other nodes still have data, and if not, which loss this is.
- * `round` holds their replies to one poll, and `expect` is the number of nodes that the cluster
- * should have. */
+/* Updates `has_member`, `lost_rounds` and `loss_id` in `facts` after one poll of the other nodes.
+ * `round` contains their replies.  `expect` is the number of nodes that the cluster should have. */
 void donor_note_round(struct donor_facts *facts, const struct round *round, uint32_t expect);
 enum donor_action donor_decide(const struct donor_facts *facts);
 
 /* What a donor knows while it serves its copy. */
 struct donor_offer {
     uint32_t other_members, other_voters;
-    /* The loss for which the copy is served.  It is 0 if an earlier process has started on the
-     * copy. */
+    /* Identifies the disaster for which this process serves the restored backup.  0 if an earlier
+     * process began to serve it. */
     uint64_t loss_id;
     uint64_t age_ms; /* For how long this process has served the copy. */
-    /* The loss that a node has just named in a request to join, or 0. */
+    /* The loss id in the join request that has just arrived, or 0. */
     uint64_t joiner_loss_id;
-    /* True if the donor may have admitted a node within the last DONOR_LOSS_AGE_MAX_MS. */
+    /* True if this node has let a join request through within the last DONOR_LOSS_AGE_MAX_MS.
+     * After a restart, earlier requests are unknown, so the restart counts as one. */
     bool has_just_admitted;
 };
 
@@ -105,18 +104,23 @@ bool donor_discard_unused_copy(const struct process *process, char *why);
  * in `why` (WHY_MAX bytes). */
 bool donor_stand_by(struct process *process, char *why);
 
-/* Applies donor_judge_offer to the running node, and returns NULL if the node is not a donor.  Call
- * about once a second. */
+/* Checks whether this node must stop serving its restored backup (--donor), for example because no
+ * node has joined within an hour.  Returns the reason as a message, or NULL if the node may go on
+ * or serves no backup.  Call about once a second. */
 const char *donor_find_outdated(const struct process *process);
 
-/* Call before the node handles a `request` on its raft port.  Returns true if the node is a donor,
- * and has refused the request.  Sets *outdated to the reason why the donor must now give up its
- * copy, or to NULL. */
+/* Keeps a node with --donor from handing out a restored backup that may be outdated.  Call before
+ * the node handles a `request` on its raft port.  Returns true if this function has refused the
+ * request, with status 503.
+ *
+ * If the node must also stop serving the backup, sets *outdated to a message that says why.
+ * Otherwise sets *outdated to NULL. */
 bool donor_refuse_request(struct process *process, struct http_request *request,
                           const char **outdated);
 
-/* Call after the copy has been found to be outdated, and the node has been closed.  Moves the data
- * directory aside, and restarts the process.  Returns the exit status if either fails. */
+/* Moves the data directory aside, and restarts the process.  Call after the restored backup in that
+ * directory has turned out to be outdated, and the node has been closed.  Returns only on failure,
+ * with the exit status. */
 int donor_retire_and_restart(const struct process *process);
 
 /* Call about once a second while this node serves the restored backup.  Requests this node's

@@ -127,9 +127,13 @@ static void use_stored_members(struct process *process)
     }
 }
 
-/* Lets the operator correct --peers or --join after a first start that led nowhere.  If the node
- * has never voted or stored an entry, empties its data directory, unless the flags show that the
- * directory is for the right cluster.
+/* Empties the data directory if the node has never voted or stored an entry.  The operator can thus
+ * correct a typo in --peers or --join, and simply start the node again.
+ *
+ * Even such a directory is kept in three cases:
+ *   - The node has already joined a cluster.
+ *   - Neither --peers nor --join is given.
+ *   - The node is no witness, and the ids that it computes from --peers equal the stored ones.
  *
  * Sets *cleared if the directory was emptied.  On failure, returns false with a message in
  * `why`. */
@@ -143,8 +147,10 @@ static bool clear_if_unused(struct process *process, const char *path, bool *cle
     if ((!has_peers && !joins) || server_has_joined(stored))
         return true;
     bool has_witness = stored->witness || process->options.witness;
-    /* The check below computes the cluster id from --peers.  That does not work for a witness,
-     * which asks the other members for the cluster id (server_ask_cluster_id). */
+    /* Most nodes compute the cluster id from --peers, and can keep the directory if the id is
+     * unchanged.  A witness or a node with --join learns the id from the members, so it clears the
+     * directory and asks them again.  Even unchanged flags prove nothing on a witness: the members
+     * have a new id if they were restored from a backup meanwhile. */
     bool flags_determine_identity = !joins && !has_witness;
     if (flags_determine_identity) {
         /* The flags may now describe another cluster, for example if a typo in --peers was

@@ -40,8 +40,8 @@
  * found is reported. */
 enum evidence {
     EVIDENCE_NONE,
-    /* The search found the data directory of a stopped node that is not listed in --peers.  That
-     * may be this node, under an earlier name and address. */
+    /* The search has found the data directory of a stopped node that is not listed in --peers.  The
+     * stopped node may be this node, under an earlier name and address. */
     EVIDENCE_UNKNOWN_NODE,
     EVIDENCE_ETCD,
     /* The node's own directory contains a state or a log under an unexpected name, such as

@@ -240,12 +240,13 @@ static enum joining judge_response(struct process *process, const char *address,
 
 bool join_must_discover_again(const struct join_attempt *attempt)
 {
-    /* Keep asking if a member has answered that the name in --replace is unknown.  The operator
-     * gets that error only after NO_SUCH_MEMBER_RETRIES such answers, and a new search would
-     * restart the count. */
+    /* A member has answered that the name in --replace is unknown.  The operator sees that error
+     * only after NO_SUCH_MEMBER_RETRIES such answers.  Discovering the members again would reset
+     * the count, so do not. */
     if (attempt->n_unknown > 0)
         return false;
-    /* There may be two cluster keys, so each address must be asked twice. */
+    /* --cluster-key-file may contain two TLS secrets, and a member may accept only one of them.
+     * Each request tries one secret, so trying everything takes two requests per address. */
     bool has_tried_all = attempt->n_requests >= 2 * attempt->n_addresses;
     return has_tried_all && attempt->elapsed_ms >= DISCOVER_AGAIN_MS;
 }

@@ -30,9 +30,8 @@ void server_ask_cluster_id(struct process *process);
  * was one of the cluster's initial members. */
 bool server_has_joined(const struct identity *identity);
 
-/* A node with --discover repeats its search for the cluster if no member has admitted it within
- * this time.  The members from the last search may have lost their data, and could then never admit
- * it. */
+/* A node with --discover looks up the members again if none has admitted it within this time.  The
+ * members found earlier may have lost their data since, and so be unable to admit any node. */
 enum { DISCOVER_AGAIN_MS = 10 * 1000 };
 
 /* How far a node has got with asking `n_addresses` members to admit it. */

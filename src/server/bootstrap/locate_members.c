@@ -196,12 +196,11 @@ static void send_question(struct locate_request *slot, const char *address, stru
     slot->client = http_client_start(process->loop.base, &request, done, slot);
 }
 
-/* Submits a request on behalf of a new node whose firewall blocks outgoing connections.  Such a
- * node cannot send its request, so it embeds the request in its reply to our GET /raft/whois
- * (question.h).
+/* Forwards a new node's request to our own raft port.  The node asks either to join, with the body
+ * `join_body`, or for the cluster's id, in which case `join_body` is "".
  *
- * `connection` is our connection to the new node.  `join_body` is the body of its request to join,
- * or "" if it only asks for the cluster's id. */
+ * The new node cannot connect to us, for example because of a firewall.  So we have fetched the
+ * request from it, over `connection` (question.h). */
 static void relay_request(struct locate_request *slot, struct bufferevent *connection,
                           const char *join_body)
 {
@@ -267,9 +266,8 @@ static void on_reply(void *arg, const struct http_client_response *response)
         relay_request(request, response->connection, join);
     } else {
         bool is_rival = notify_if_rival(request, response->connection, json);
-        /* Never take addresses from a rival cluster, even if it has our cluster id.  Nodes that
-         * lose their disks and restart with the same command line form a new cluster with the old
-         * id. */
+        /* Nodes that lose their disks and restart with the same command line form a new cluster, a
+         * rival of ours, with the same cluster id.  Never take addresses from such a cluster. */
         if (!is_rival)
             learn_addresses(request->locator, response->connection, json);
     }

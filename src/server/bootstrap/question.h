@@ -36,9 +36,9 @@ struct question {
      * /raft/whois instead, to learn the cluster's id. */
     struct slice join;
     struct event_base *base;
-    /* If this node cannot connect to a member, it listens on its raft port, so that a member can
-     * connect to it and fetch the request.  `server` is that listener.  It is NULL until a
-     * connection attempt has failed. */
+    /* A listener on this node's raft port, or NULL until a connection to a member has failed.  It
+     * lets the connection go the other way: a member connects to this node, and fetches the
+     * request. */
     struct http_server *server;
     struct http_client *client; /* The outgoing request in progress, or NULL. */
     /* A random number that guards against forged answers on `server`.  A member gets the number
@@ -56,12 +56,14 @@ struct question {
 void question_init(struct question *question, const struct process *process,
                    const struct address_list *members, struct slice join);
 void question_fini(struct question *question);
-/* Sends the request to the member at `address`, and blocks until the attempt has ended.  `key` is
- * the index of the shared TLS secret to try (--cluster-key-file).  The caller releases out->body,
- * which is never NULL.
+/* Sends the request to the member at `address`, and blocks until the attempt has ended.  The caller
+ * releases out->body, which is never NULL.  `key` is the index of the TLS secret to use, of up to
+ * two in --cluster-key-file.
  *
- * If any member has posted an answer to `question->server` since an earlier attempt failed, returns
- * that answer instead. */
+ * A firewall may block this node's connections, but allow those in the opposite direction.  So a
+ * failed attempt opens a listener on this node's raft port, which stays open until question_fini.
+ * A member can connect to it, GET the request, and POST the answer (locate_members.c).  If an
+ * answer has arrived that way, this function returns it, and sends nothing. */
 void question_ask(struct question *question, unsigned key, const char *address,
                   struct http_client_response *out);
 /* Waits `ms` milliseconds before a retry of question_ask.  Use this function instead of sleeping,

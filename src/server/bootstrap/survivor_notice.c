@@ -36,8 +36,8 @@ static bool read_occupant(const cJSON *whois, const char *contact, struct occupa
  * long. */
 static void find_data_dir(const struct options *options, struct survivor *survivor)
 {
-    /* Resolve symbolic links only in --data-dir.  `holdfast doctor` prints a command that uses the
-     * last part of the path as --id, so that part must not change. */
+    /* Append --id after realpath, so that the path ends in the id even if the node's directory is a
+     * symbolic link.  `holdfast doctor` reads the id from the end of the path. */
     char *parent = options->storage == STORAGE_LMDB ? realpath(options->data_dir, NULL) : NULL;
     if (parent == NULL || snprintf(survivor->data_dir, sizeof survivor->data_dir, "%s/%s", parent,
                                    options->id) > SURVIVOR_PATH_MAX)

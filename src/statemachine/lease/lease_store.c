@@ -63,8 +63,8 @@ RB_HEAD(unused_leases, stored_lease);
 struct leases {
     struct leases_by_id all;
     struct leases_by_due due;
-    /* The same leases, in the order of compare_renewals.  A new leader uses this index to find the
-     * leases whose last keepalive was in an earlier term. */
+    /* The leases of `all`, ordered by the Raft term of their last keepalive.  After an election,
+     * every node uses this index to find the leases whose last keepalive was in an earlier term. */
     struct leases_by_renewal by_renewal;
     struct unused_leases unused;
     uint64_t clock_ms, election_ms;
@@ -107,9 +107,9 @@ static int compare_due(const struct stored_lease *a, const struct stored_lease *
 static int compare_renewals(const struct stored_lease *a, const struct stored_lease *b)
 {
     uint64_t one = a->lease.renewal, other = b->lease.renewal;
-    /* LEASE_SILENT is not a term, but marks a lease that is counting down to expiry.  Order such
-     * leases by time to live: the leader looks up the shortest to estimate when the next lease will
-     * expire. */
+    /* LEASE_SILENT is not a term.  It marks a lease that has had no keepalive since its creation,
+     * or since a new leader restarted its countdown.  Order such leases by time to live, because
+     * the leader needs the shortest one to estimate the next expiry. */
     if (one == LEASE_SILENT && other == LEASE_SILENT) {
         one = a->lease.info.ttl_ms;
         other = b->lease.info.ttl_ms;
@@ -288,16 +288,17 @@ static void save_binding(struct statemachine *sm, uint64_t id, struct slice key,
                    change > 0 ? NO_ROW : empty, change > 0 ? empty : NO_ROW);
 }
 
-/* Like save_binding, for a lease that belongs to `key` alone.  Call this before the lease itself is
- * written, or own_leases_is_near_last would compare `id` with itself instead of with the previously
- * written lease. */
+/* Like save_binding, for the lease that a put with a time to live has created for `key` alone.
+ *
+ * Call this before writing the lease's rows in TABLE_LEASES.  That write records `id` as the last
+ * written lease, and the code below still needs the previous one. */
 static void save_own_binding(struct statemachine *sm, uint64_t id, struct slice key, int change)
 {
     struct write_buffer *open = &sm->mvcc.tables.open;
     bool wrote_adjacent_keys = open->writes_adjacent_keys;
-    /* The write buffer estimates how many LMDB pages a flush will rewrite.  If `id` is close to the
-     * last id written, the two rows probably share a page, so set the flag that lowers the
-     * estimate. */
+    /* Rows are sorted by lease id.  If `id` is close to the id of the previously written lease, the
+     * rows of both leases probably share an LMDB page.  Tell the write buffer, which estimates how
+     * many pages its flush will rewrite. */
     open->writes_adjacent_keys = own_leases_is_near_last(&sm->leases->own, id);
     save_binding(sm, id, key, change);
     open->writes_adjacent_keys = wrote_adjacent_keys;
@@ -352,12 +353,12 @@ static enum err seek_key(struct statemachine *sm, uint64_t id, struct slice *key
     unsigned char lower[LEASE_ID_SIZE + KEY_SIZE_MAX + 1], upper[LEASE_ID_SIZE];
     struct walk_range range = { .lower = row_key(id, *key, lower), .keys_only = true };
     struct walk walk;
-    /* A bound must not be longer than a real key, so shorten it.  If keys had at most 3 bytes, "at
-     * or after abcd" would select the same keys as "after abc".  `range.lower` then keeps only the
-     * lease id. */
+    /* *key is only a bound, and may be one byte longer than KEY_SIZE_MAX, which walk_open does not
+     * accept.  So cut off that byte, and start after the shortened key.  That finds the same keys:
+     * with a maximum of 2 bytes, ">= abc" selects the same as "> ab". */
     if (key->size > KEY_SIZE_MAX) {
         range.after = slice_of(lower, LEASE_ID_SIZE + KEY_SIZE_MAX);
-        range.lower = slice_of(lower, LEASE_ID_SIZE);
+        range.lower = slice_of(lower, LEASE_ID_SIZE); /* The start of the lease's rows. */
     }
     range.upper = slice_prefix_end(slice_of(lower, LEASE_ID_SIZE), upper);
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASE_KEYS, &range);
@@ -418,8 +419,9 @@ struct bound_key {
     unsigned char buf[KEY_SIZE_MAX + 1];
 };
 
-/* Finds the key of the lease `id`, which a put with a time to live created for that key alone.
- * Returns ERR_CORRUPT if TABLE_LEASE_KEYS has no row for the lease. */
+/* Finds the key that is bound to the lease `id`.  The lease must be one that a put with a time to
+ * live has created for its key alone.  Returns ERR_CORRUPT if TABLE_LEASE_KEYS has no row for the
+ * lease. */
 static enum err find_bound_key(struct statemachine *sm, uint64_t id, struct bound_key *out,
                                uint64_t *work)
 {
@@ -452,9 +454,11 @@ static void remove_orphan(struct statemachine *sm, const struct own_lease *lease
     own_leases_remove_orphan(&sm->leases->own, lease);
 }
 
-/* Frees the lease id `id` for an import or a restore, which cannot choose its ids.  The id may
- * still be taken by an orphan, a lease that is on disk although its key has expired.  No existing
- * key may have the lease `id`. */
+/* Frees the lease id `id` for an import or a restore, by removing the single-key lease that an
+ * expired key may have left behind under that id.
+ *
+ * The caller must know that no existing key has a single-key lease with this id.  This function
+ * reads only the name of the lease's key, and does not check that the key has expired. */
 static void remove_orphan_with_id(struct statemachine *sm, uint64_t id)
 {
     unsigned char buf[KEY_SIZE_MAX + 1];
@@ -689,8 +693,8 @@ enum err leases_check_end(struct statemachine *sm, const struct command *command
         return ERR_CONDITION_FAILED;
     /* A lease id can be reused: the leader may decide to expire lease 7, and before that command is
      * applied, a client may revoke lease 7 and have it granted again.  The new lease must survive.
-     * So the command carries `granted`, the log index of the grant that it means, or 0 for any
-     * grant. */
+     * So the command also names the log index at which its lease was granted.  An index of 0
+     * matches any grant. */
     if (command->lease.granted == 0)
         return OK;
     bool was_created_by_put = find(sm, lease.info.id) == NULL;
@@ -911,8 +915,8 @@ static struct stored_lease *first_inherited(const struct statemachine *sm, raft_
 }
 
 /* Encodes the replicated clock on which leases expire: `clock_ms`, then `election_ms`, the part of
- * that time that was spent in elections.  The second field is left out if it is 0.  Backups in an
- * early format also lack that field. */
+ * that time that was spent in elections.  Leaves out `election_ms` if it is 0.  Returns NO_ROW if
+ * `clock_ms` is 0. */
 static struct slice clock_row(const struct leases *leases, unsigned char out[CLOCK_ROW_MAX])
 {
     little_endian_put(out, leases->clock_ms, 8);
@@ -921,7 +925,8 @@ static struct slice clock_row(const struct leases *leases, unsigned char out[CLO
                                  : NO_ROW;
 }
 
-/* Advances the stored clock, on which leases expire, by the current log entry's `elapsed_ms`.
+/* Advances the stored clock, on which leases expire, to `sm->entry_clock_ms`.  That is the old time
+ * plus the current log entry's `elapsed_ms`.
  *
  * Call this only when the entry is fully applied.  Otherwise a crash could make the node apply the
  * entry again, and add `elapsed_ms` twice. */
@@ -941,25 +946,26 @@ static void advance_clock(struct statemachine *sm)
                    clock_row(leases, row));
 }
 
-/* Starts the countdown to expiry for the leases whose last keepalive went to an earlier leader.
- * Most keepalives are not logged, so the exact time is unknown.  The countdown starts now, which
- * can only make a lease last longer. */
+/* Restarts the countdown to expiry for the leases whose last keepalive went to an earlier leader.
+ * Most keepalives are not logged, so the time of that last keepalive is unknown.  The countdown
+ * therefore starts now. */
 static void start_inherited_countdowns(struct statemachine *sm, uint64_t *work)
 {
     for (int n = 0; n < COUNTDOWNS_PER_ENTRY; n++) {
         struct stored_lease *stored = first_inherited(sm, sm->term);
         if (stored == NULL)
             return;
-        /* Counting from now cannot expire the lease too early, because it has had no keepalive in
-         * this term.  A leader logs each lease's first keepalive of a term, which would have
-         * updated `renewal`. */
-        set_renewal(sm, stored, LEASE_SILENT, clock_without_elections_ms(sm));
+        /* Counting from now cannot end the lease too early, because its last answered keepalive
+         * came before the current leader's election.  A leader logs the first keepalive that it
+         * answers for each lease, and the log has none from this term. */
+        uint64_t silent_since_ms = clock_without_elections_ms(sm);
+        set_renewal(sm, stored, LEASE_SILENT, silent_since_ms);
         work_spend(work, WORK_RECORD);
     }
 }
 
-/* Removes placeholders that have no keys left.  A placeholder stands in for the unknown lease of an
- * imported or restored key. */
+/* Removes the placeholder leases that have no keys left.  An import or a restore creates such a
+ * lease when a key refers to a lease id that this store does not have. */
 static void remove_empty_placeholders(struct statemachine *sm, uint64_t *work)
 {
     /* Limit the removals, so that this log entry is quick to apply.  Later entries do the rest. */
@@ -1133,17 +1139,19 @@ static enum err load_clock(struct statemachine *sm)
     if (row.size != 8 && row.size != CLOCK_ROW_MAX)
         return ERR_CORRUPT;
     sm->leases->clock_ms = little_endian_get(row.data, 8);
+    /* The row lacks `election_ms` if that is 0, or if the row is from a backup in an early
+     * format. */
     if (row.size == CLOCK_ROW_MAX)
         sm->leases->election_ms = little_endian_get((const unsigned char *)row.data + 8, 8);
     return OK;
 }
 
-/* Loads the leases into memory, except those that puts with a time to live have created
- * (own_leases.c).  Those may number millions, and stay on disk.  Their row keys all begin with the
- * id 0, so the walk starts at the id 1. */
+/* Loads the leases into memory, except for the single-key leases (own_leases.h), which may number
+ * millions and stay on disk. */
 static enum err load_granted(struct statemachine *sm)
 {
     unsigned char lower[LEASE_ID_SIZE];
+    /* The row keys of all single-key leases begin with the id 0, so start at the id 1. */
     const struct walk_range range = { .lower = row_key(1, NO_ROW, lower) };
     struct walk walk;
     enum err err = walk_open(&walk, &sm->mvcc.tables, TABLE_LEASES, &range);
@@ -1169,9 +1177,11 @@ enum err leases_load(struct statemachine *sm)
     return err == OK ? own_leases_load(&sm->leases->own, &sm->mvcc) : err;
 }
 
-/* `id` is a lease that was created for one key.  If that key has expired, its row in
- * TABLE_LEASE_KEYS is a leftover.  Adds the checksum of such a row to *leftovers_checksum, so that
- * the verification of the table does not mistake the row for damage. */
+/* If the key that was bound to the single-key lease `id` has expired, the binding is still in
+ * TABLE_LEASE_KEYS.  Adds the checksum of such a leftover row to *leftovers_checksum.
+ *
+ * statemachine_verify checks the table by the sum of its rows' checksums, and needs
+ * *leftovers_checksum to take the leftover rows out of that sum. */
 static enum err add_leftover_checksum(struct statemachine *sm, uint64_t id,
                                       uint64_t *leftovers_checksum)
 {

@@ -22,12 +22,12 @@ struct statemachine;
 
 MUST_CHECK enum err leases_load(struct statemachine *sm);
 void leases_fini(struct statemachine *sm);
-/* Verifies the leases that puts with a time to live have created (own_leases.h).  Returns
- * ERR_CORRUPT if they disagree with their index of deadlines or with their stored counts.
+/* Verifies the single-key leases (own_leases.h).  Returns ERR_CORRUPT if they disagree with their
+ * index of deadlines or with their stored counts.
  *
- * The caller verifies TABLE_LEASE_KEYS by comparing its checksum with that of the existing keys.
- * But the table may still have rows for expired keys.  *leftovers_checksum receives the sum of the
- * checksums of those rows, which is the difference to expect. */
+ * An expired key may leave its row in TABLE_LEASE_KEYS behind for a while.  The caller verifies
+ * that table by the sum of its rows' checksums, and must exclude such rows.  So this function sets
+ * *leftovers_checksum to their part of the sum. */
 MUST_CHECK enum err leases_verify(struct statemachine *sm, uint64_t *leftovers_checksum);
 /* leases_read reads the lease `id`, and leases_read_next the lease with the smallest id above `id`.
  * Both return ERR_NO_LEASE if there is none.  They leave the store's read transaction open, for the
@@ -47,11 +47,11 @@ void leases_grant(struct statemachine *sm, const struct command *command,
 /* Applies a COMMAND_RENEW_LEASE, a keepalive that went through the log.  Returns ERR_NO_LEASE if
  * the lease does not exist.
  *
- * If the lease holds the time to live of a single key, restarts its countdown.
+ * For a single-key lease (own_leases.h), restarts the countdown to expiry.
  *
- * For any other lease, records that it had a keepalive in the current Raft term.  Later keepalives
- * of this term are not logged.  The record tells the next leader that there may have been some, so
- * that it restarts the countdown. */
+ * For any other lease, only records the current Raft term.  The leader does not log the lease's
+ * further keepalives in that term.  So when a later leader finds an old term in a lease, it cannot
+ * know the time of the last keepalive, and restarts the countdown. */
 enum err leases_renew(struct statemachine *sm, uint64_t id);
 /* Applies a COMMAND_EXPIRE, but leaves mvcc_commit to the caller.  Does not pause when the time
  * budget `*work` runs out. */
@@ -78,23 +78,22 @@ enum err leases_check_end(struct statemachine *sm, const struct command *command
  * exists. */
 bool leases_is_lock_key(const struct statemachine *sm, struct slice key);
 /* Removes the lease `id` from memory and from disk.  The caller must have unbound all its keys.
- * Ignores the lease that a put with a time to live creates, which is only on disk
- * (own_leases.h). */
+ *
+ * Ignores the single-key leases of own_leases.h, which are never in memory.  leases_remove_unused
+ * removes those. */
 void leases_drop(struct statemachine *sm, uint64_t id);
 /* Call when a put with a time to live has failed.  Removes the lease that leases_prepare created
  * for the put's key. */
 void leases_discard(struct statemachine *sm, uint64_t id);
 
-/* Creates or checks the lease to which the put `op` will bind its key.
- *
- * If the put has a time to live, creates a lease with the id `op->lease`.  Returns ERR_BAD_REQUEST
- * if that id is in use.
- *
- * Otherwise `op->lease` must be a granted lease, or the key's present lease, `current`.  Returns
- * ERR_NO_LEASE if it is neither.
- *
- * For a granted lease, also checks that `token` may write every key of the lease.  That check has
- * the errors and the budgets of leases_authorize, below. */
+/* Creates or checks the lease `op->lease`, to which the put `op` will bind its key.  `current` is
+ * the id of the lease that the key has before the put.  There are three cases:
+ *   - The put has a time to live.  Creates the lease for that key alone, or returns ERR_BAD_REQUEST
+ *     if the id is in use.
+ *   - A client has created the lease explicitly.  Then `token` must be allowed to write every key
+ *     of the lease.  See leases_authorize for `work`, `read_left` and the errors.
+ *   - Otherwise the put may only keep the key's lease.  Returns ERR_NO_LEASE if `op->lease` is not
+ *     `current`. */
 enum err leases_prepare(struct statemachine *sm, const struct kv_op *op, uint64_t current,
                         uint64_t token, uint64_t *work, int64_t *read_left);
 /* Checks that the token with the id `token` has `access` to every key of lease `id`, and returns
@@ -139,13 +138,14 @@ void leases_applied(struct statemachine *sm, uint64_t *work);
 /* Returns true if leases_remove_unused has work left: a lease that was created for one key has lost
  * that key. */
 bool leases_have_unused(const struct statemachine *sm);
-/* Finishes the leases after a restore.  Call it until it sets *done.
+/* Performs the last step of restoring the leases.  Call it until it sets *done.
  *
- * If a restored key names a lease that no longer exists, the restore has made up a *placeholder*
- * lease in memory.  A placeholder with exactly one key is just a time to live for that key, so this
- * function moves it to disk, where such leases are kept (own_leases.h).
- *
- * Any lease that `point->ttls` lists gets the time to live given there. */
+ * A restore to an earlier revision can bring back a key whose lease has ended since.  The key then
+ * gets a *placeholder*, a lease with a guessed time to live.  (In an old backup format, every key
+ * with a time to live has a placeholder too.)  This function does two things:
+ *   - It applies `point->ttls`, a list of lease ids with the time to live for each.
+ *   - It turns each placeholder with exactly one key into a single-key lease, which takes no memory
+ *     (own_leases.h).  Placeholders with more keys stay placeholders. */
 MUST_CHECK enum err leases_convert_placeholders(struct statemachine *sm,
                                                 const struct restore_point *point, uint64_t *work,
                                                 bool *done);

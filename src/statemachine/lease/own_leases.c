@@ -195,8 +195,9 @@ struct section_walk {
 /* Advances `walk` past the tombstones of deleted rows in the write buffer. */
 static enum err skip_deleted(struct own_leases *all, struct walk *walk, uint64_t *work)
 {
-    /* Never stop early.  The number of tombstones differs between nodes, because each node flushes
-     * at its own pace.  All nodes must still reach the same row, to expire the same leases. */
+    /* Use an unlimited time budget, so that all nodes reach the same row and expire the same
+     * leases.  With a limit, nodes would stop at different rows: each node flushes at its own pace,
+     * and so has a different number of tombstones. */
     uint64_t unlimited = UINT64_MAX;
     enum err err = mvcc_skip_tombstones(all->mvcc, walk, &unlimited);
     mvcc_spend(all->mvcc, work, 1 + UINT64_MAX - unlimited);

@@ -37,9 +37,9 @@ struct own_leases {
     struct own_totals {
         /* The number of keys that exist and have a lease of their own. */
         uint64_t n_used;
-        /* A lease whose key is deleted or gets another lease is kept, in case that change is rolled
-         * back.  Such leases form a list, newest first.  `first_unused` is the id at its head, or
-         * 0. */
+        /* The id of the top lease on the stack of unused leases, or 0 if the stack is empty.  A
+         * lease is pushed there when it loses its key, because a rollback may need the lease again.
+         * own_leases_remove_unused empties the stack later. */
         uint64_t first_unused;
         /* When all times to live were last restarted, after a restore, a recovery or an import. */
         uint64_t all_restarted_ms;
@@ -63,8 +63,8 @@ MUST_CHECK enum err own_leases_verify(struct own_leases *all);
 MUST_CHECK enum err own_leases_get(struct own_leases *all, uint64_t id, struct own_lease *out);
 /* Reads the lease with the smallest id above `id`.  Returns ERR_NOT_FOUND if there is none. */
 MUST_CHECK enum err own_leases_next(struct own_leases *all, uint64_t id, struct own_lease *out);
-/* Returns true if no single-key lease is stored.  A lease whose key is gone counts as stored until
- * it is removed. */
+/* Returns true if no single-key lease is stored, not even one that has lost its key and is waiting
+ * for own_leases_remove_unused or own_leases_remove_orphan. */
 bool own_leases_is_empty(const struct own_leases *all);
 /* Returns true if `id` is close to the id of the lease that was written last.  The rows of the two
  * leases then probably share LMDB pages, so the write buffer can expect the flush to rewrite fewer
@@ -75,12 +75,13 @@ uint64_t own_leases_start_ms(const struct own_leases *all, const struct own_leas
 
 /* Creates a lease for a key that is being put.  No lease with this id may exist. */
 void own_leases_create(struct own_leases *all, uint64_t id, uint64_t ttl_ms, uint64_t now_ms);
-/* Removes a lease that is still counted as in use (`totals.n_used`).  This cannot be rolled
- * back. */
+/* Removes a lease that is in use, and decrements `totals.n_used`.  Unlike own_leases_release, this
+ * cannot be undone if a transaction fails. */
 void own_leases_remove(struct own_leases *all, const struct own_lease *lease);
-/* Call after deleting an expired key whose lease stays on disk for now.  Such a lease is an
- * *orphan*.  Moves one lease from the count `totals.n_used` to `totals.n_orphaned`.  This cannot be
- * rolled back. */
+/* Call after deleting an expired key without its lease.  When many keys expire at once, it is
+ * cheaper to remove their leases later.  Until then, such a lease is an *orphan*.  Decrements
+ * `totals.n_used`, and increments `totals.n_orphaned`.  This is not undone by
+ * a rollback. */
 void own_leases_count_orphan(struct own_leases *all);
 /* Removes a lease that an expired key has left behind, and decrements `totals.n_orphaned`. */
 void own_leases_remove_orphan(struct own_leases *all, const struct own_lease *lease);

@@ -78,8 +78,9 @@ static enum err read_walked(struct mvcc *mvcc, struct walk *walk, const struct c
         bool is_wanted = kv_range_contains(query->lower, query->upper, row.key) &&
                          (pattern == NULL || pattern_matches(pattern, row.key, &match_steps));
         examined += change_row_weight(&row);
-        /* A complex pattern can be slow even on small keys.  So each step of the match counts as
-         * one byte toward `query->revision_bytes_max`, the only limit within a revision. */
+        /* Within one revision, the only limit on this loop is that `examined`, a number of bytes,
+         * reaches query->revision_bytes_max.  Matching a complex pattern can be slow even on a few
+         * bytes, so count each step of the match as one more byte. */
         examined += match_steps;
         mvcc_spend(mvcc, work,
                    WORK_CHANGE + walk->row.size / WORK_READ_BYTES + match_steps / WORK_MATCH_STEPS);

@@ -4,8 +4,8 @@
  * second key, the *claim*.  Each KV_POP must get past all claimed jobs to find a free one.
  *
  * So the cache remembers key ranges in which all jobs are claimed, and KV_POP jumps over them.
- * Creating or deleting a job or a claim makes the job's range *stale*.  The next KV_POP examines
- * the jobs of a stale range one by one.  claim_cache.h has an example. */
+ * If a job in a range is created, deleted, claimed or released, the range becomes *stale*: the next
+ * KV_POP must examine its jobs one by one.  claim_cache.h has an example. */
 #include "claim_cache.h"
 
 #include <holdfast/blob.h>
@@ -28,9 +28,9 @@ struct job_range {
     /* The number of jobs in the range.  0 marks the range as stale: a job or a claim in it has been
      * created or deleted since the range was cached. */
     uint32_t jobs;
-    /* The cost of reading these jobs without the cache.  A transaction fails if it reads too much,
-     * and must fail on all nodes or on none.  So this cost counts even if the cache lets a node
-     * skip the jobs. */
+    /* The cost of reading these jobs without the cache.  A transaction is charged this cost against
+     * its read limit even if it skips the jobs.  Otherwise it could exceed the limit on some nodes
+     * only, because each node has its own cache. */
     uint64_t read_cost;
 };
 
@@ -163,10 +163,10 @@ struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice job_p
     return (struct claim_scan){ 0 };
 }
 
-/* Updates the cache when `scan` has crossed some outdated key ranges, and has reached the
- * up-to-date range at `valid_index`.  The outdated ranges are at the indexes [scan->next_range,
- * valid_index).  The scan has counted their jobs afresh (`scan->jobs`), and found them all taken by
- * workers. */
+/* Updates the cache after `scan` has read through the stale (outdated) key ranges at the indexes
+ * [scan->next_range, valid_index).  The scan found `scan->jobs` jobs in them, all claimed by
+ * workers.  The stale ranges either become one range with those jobs, or are merged into the
+ * up-to-date range at `valid_index`. */
 static void replace_stale_ranges(struct claim_scan *scan, size_t valid_index)
 {
     struct job_range *range = &scan->queue->ranges[valid_index];
@@ -195,6 +195,9 @@ struct slice claim_scan_jump(struct claim_scan *scan, struct slice job, uint64_t
     for (*read_cost = 0; end < queue->n && queue->ranges[end].jobs > 0; end++)
         *read_cost += queue->ranges[end].read_cost;
     size_t ranges_after = queue->n - end;
+    /* The cached ranges at the indexes [scan->next_range, first) are all stale, which means that
+     * their `jobs` is 0.  If one of them had a job, the scan would have stopped at that job, and
+     * jumped from there. */
     replace_stale_ranges(scan, first);
     *scan = (struct claim_scan){ .queue = queue, .next_range = queue->n - ranges_after };
     return blob_slice(queue->ranges[scan->next_range - 1].last);
@@ -210,16 +213,17 @@ void claim_scan_record(struct claim_cache *cache, struct claim_scan *scan, struc
         return;
     struct cached_queue *queue =
         scan->queue != NULL ? scan->queue : add_queue(cache, job_prefix, claim_prefix);
+    /* If the cached ranges of this job queue take too much memory, drop them all. */
     if (queue->bytes > QUEUE_BYTES_MAX) {
         remove_ranges(queue, 0, queue->n);
-        /* The ranges took too much memory, and are gone.  Stop caching for the rest of this scan.
-         * A range stores only its upper bound, so a new first range would wrongly cover all earlier
-         * keys too. */
+        /* Cache nothing more during this scan.  A range stores only its last key, so the first
+         * range in the array covers everything from the start of the job queue.  The array is now
+         * empty, and a new range would wrongly cover all the jobs that the scan has passed. */
         scan->has_overflowed = true;
         return;
     }
-    /* Cache the RANGE_JOBS_MAX jobs that the scan has just examined as one range, which ends at
-     * `job`.  It replaces any stale ranges that the scan has crossed on the way. */
+    /* The scan has found enough claimed jobs in a row to fill a range.  Cache them as a new range
+     * that ends at `job`.  First remove the outdated ranges that lie within the new one. */
     size_t first_kept = find_range(queue, job);
     remove_ranges(queue, scan->next_range, first_kept);
     insert_range(queue, scan->next_range,

@@ -4,17 +4,15 @@
  * name is a prefix followed by the job's key.  The pop takes the first job that has no claim.  With
  * 5,000 claimed jobs, every pop would look up 5,000 claims first.
  *
- * So a pop records the claimed jobs that it passes, as key ranges of up to 16 jobs.  When a job or
- * a claim is created or deleted, the range that covers the job becomes *stale*, and the next pop
- * examines only that range's jobs again:
+ * So a pop records the claimed jobs that it passes, as key ranges of up to 16 jobs.  If the ranges
+ * 1-16, 17-32 and 33-48 are cached, the next pop jumps straight to job 49.
  *
- *     jobs                    1 ... 16    17 ... 32    33 ... 48    49
- *     ranges                  claimed     claimed      claimed            a pop jumps to job 49
- *     the claim on 20 ends    claimed     stale        claimed            a pop jumps to job 17
+ * Creating or deleting a job or a claim makes the job's range *stale*.  If the claim on job 20 is
+ * deleted, the next pop jumps only to job 17, and examines the jobs from there.
  *
- * A transaction fails if it reads too much, and each node has its own cache.  If jumps were free,
- * the same pop could succeed on one node and fail on another.  So a jump counts toward the read
- * limit exactly as if the pop had examined the range's jobs. */
+ * A jump counts toward the transaction's read limit exactly as if the pop had examined the skipped
+ * jobs.  Each node has its own cache, so the same pop could otherwise exceed the limit on one node
+ * but not on another. */
 #ifndef STATEMACHINE_MVCC_CLAIM_CACHE_H
 #define STATEMACHINE_MVCC_CLAIM_CACHE_H
 
@@ -63,9 +61,9 @@ struct claim_scan claim_scan_begin(struct claim_cache *cache, struct slice job_p
  * Returns an empty slice if the cache does not know `job` to be claimed.  The caller must then
  * examine `job` itself. */
 struct slice claim_scan_jump(struct claim_scan *scan, struct slice job, uint64_t *read_cost);
-/* Records that a worker has already claimed `job`.  `read_cost` is how much of the transaction's
- * read limit the caller used up to find that out.  Pass the same prefixes as to
- * claim_scan_begin. */
+/* Records that `job` is claimed, so that later scans can skip it.  Pass the same prefixes as to
+ * claim_scan_begin.  `read_cost` is what examining `job` has counted toward the transaction's read
+ * limit.  A scan that skips `job` is charged the same amount. */
 void claim_scan_record(struct claim_cache *cache, struct claim_scan *scan, struct slice job_prefix,
                        struct slice claim_prefix, struct slice job, uint64_t read_cost);
 

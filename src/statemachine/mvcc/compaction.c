@@ -46,8 +46,9 @@ enum {
     /* The maximum number of obsolete rows that are queued for deletion (4 MiB of memory).  A full
      * queue makes room by deleting its oldest rows from the store. */
     SWEEP_QUEUE_MAX = 256 * 1024,
-    /* One change adds at most this many rows to that queue: the previous version of its key and, if
-     * the change deletes the key, its own row. */
+    /* The most rows that become obsolete when one change is compacted.  For a put, that is the
+     * key's previous version.  For a delete, it is the previous version and the delete's own
+     * row. */
     QUEUED_PER_CHANGE_MAX = 2,
 };
 
@@ -189,8 +190,10 @@ enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out)
                       true, out);
 }
 
-/* Sets *compactable to whether the history may be compacted up to `revision`.  That is allowed if
- * at least `bytes` of later changes remain, or if the revision is older than `time_ms`. */
+/* Sets *compactable to true if the history may be compacted up to `revision`.  Either of these
+ * conditions is enough:
+ *   - The changes after `revision` total at least `bytes` bytes.
+ *   - `revision` was made before the wall-clock time `time_ms`.  Pass 0 to decide by size alone. */
 static enum err check_compactable(struct mvcc *mvcc, uint64_t revision, uint64_t bytes,
                                   uint64_t time_ms, bool *compactable)
 {
@@ -273,8 +276,9 @@ static enum err forget_deleted(struct mvcc *mvcc, struct slice position, uint64_
                          tombstone.key.size / WORK_BUFFER_BYTES);
     err = tables_get(&mvcc->tables, TABLE_DELETED, tombstone.key, &row);
     bool is_probably_range_delete = tombstone.at.sub > 0;
-    /* The flag only lowers the write buffer's estimate of how many LMDB pages the flush will
-     * rewrite.  The keys of a range delete are adjacent, so their rows share pages. */
+    /* The keys of a range delete are adjacent, so their rows share LMDB pages.  Tell the write
+     * buffer, which estimates how many pages the flush will rewrite.  If this was no range delete
+     * after all, only that estimate suffers. */
     mvcc->tables.open.writes_adjacent_keys = is_probably_range_delete;
     if (err == OK && slice_equal(row, position))
         buffer_delete(&mvcc->tables.open, TABLE_DELETED, tombstone.key);
@@ -302,7 +306,8 @@ static enum err delete_oldest(struct mvcc *mvcc, uint64_t *work)
     return err;
 }
 
-static void queue(struct mvcc *mvcc, struct kv_position at, size_t size, bool is_tombstone)
+static void queue_for_deletion(struct mvcc *mvcc, struct kv_position at, size_t size,
+                               bool is_tombstone)
 {
     sweep_queue_push(&mvcc->obsolete, (struct obsolete_change){ at.revision, at.sub,
                                                                 size & INT32_MAX, is_tombstone });
@@ -316,18 +321,20 @@ static enum err sweep_change(struct mvcc *mvcc, const struct walk *walk, uint64_
     if (!change_row_decode(walk->key, walk->row, &change))
         return ERR_CORRUPT;
     work_spend(work, WORK_SWEEP + walk->row.size / WORK_READ_BYTES);
-    /* Queue the version that this change replaced for deletion.  Its size is not known without
-     * reading it.  Versions of a key tend to be similar in size, so pass the size of this change as
-     * an estimate. */
-    if (change.replaces && change.previous.revision < mvcc->horizon)
-        queue(mvcc, change.previous, walk->row.size, false);
-    /* A change that deletes a key is obsolete itself, unless it was made in the revision `horizon`.
-     * A watch may still start at that revision, and must report the change. */
+    /* Delete the value that this change replaced, unless it was written in the oldest readable
+     * revision, `horizon`.  A watch may start at that revision, and must report the value. */
+    if (change.replaces && change.previous.revision < mvcc->horizon) {
+        /* Avoid reading the old row just for its size: assume that it is as large as this one. */
+        size_t estimated_size = walk->row.size;
+        queue_for_deletion(mvcc, change.previous, estimated_size, false);
+    }
+    /* If this change is a delete (version 0), its own row is obsolete.  But keep the deletes of the
+     * oldest readable revision, `horizon`: a watch may start there, and must report them. */
     bool is_obsolete_tombstone = change.version == 0 && change.at.revision < mvcc->horizon;
     if (is_obsolete_tombstone)
-        queue(mvcc, change.at, walk->row.size, true);
-    /* A row in TABLE_VERSIONS is a shortcut to this change, for reads of the key at earlier
-     * revisions.  Compaction has ruled out such reads, so delete the row at once. */
+        queue_for_deletion(mvcc, change.at, walk->row.size, true);
+    /* The change's row in TABLE_VERSIONS is a shortcut for reading the key at revisions before this
+     * change.  Those revisions are now compacted, so delete the row. */
     if (change_row_is_indexed(&change)) {
         work_spend(work, WORK_SWEEP + change.key.size / WORK_BUFFER_BYTES);
         buffer_delete(&mvcc->tables.open, TABLE_VERSIONS, version_key(change.key, change.at, buf));

@@ -30,9 +30,12 @@ MUST_CHECK enum err mvcc_latest_change(struct mvcc *mvcc, struct change_row *out
 /* Schedules a sweep, which deletes the key versions that are needed only to read revisions below
  * min(`revision`, `mvcc->compacted`).  The previous sweep must have finished. */
 void mvcc_begin_sweep(struct mvcc *mvcc, uint64_t revision);
-/* Makes mvcc_sweep also delete the key version that the change at `added` has replaced, even if the
- * sweep has already finished.  Call this after adding a change to the revision that the sweep
- * compacts up to, `mvcc->horizon`.  Only an import from etcd adds such changes. */
+/* Call after adding a change, at the position `added`, to the revision of the last compaction,
+ * `mvcc->horizon`.  Only an import from etcd does that, because its deletes create no new revision.
+ * `added` must be the last change of that revision.
+ *
+ * The value that the change replaced is left for mvcc_sweep to delete.  If the sweep has already
+ * finished, this function restarts it at `added`. */
 void mvcc_extend_sweep(struct mvcc *mvcc, struct kv_position added);
 /* Deletes the old key versions that a compaction has made unreadable.  Stops early if the time
  * budget `*work` runs out.  Once all those versions are deleted, sets `mvcc->swept` to the

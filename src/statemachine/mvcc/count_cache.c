@@ -37,8 +37,8 @@ void count_progress_free(struct count_progress *progress)
 /* How a cached key range relates to the range whose keys are to be counted.  The most useful
  * relation comes first. */
 enum relation {
-    /* Typical of a client that reads a range page by page: [c, z) is cached, and the next page asks
-     * for [d, z). */
+    /* The cached range contains the requested one, at the same revision.  For example, a client
+     * reads page by page: [c, z) is cached, and the next page asks for [d, z). */
     ENCLOSES_AT_SAME_REVISION,
     INSIDE_AT_SAME_REVISION,
     /* Typical of a client that repeats a request after some writes. */

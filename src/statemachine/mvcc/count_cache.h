@@ -48,8 +48,9 @@ struct count_progress {
     /* The part of the history that remains to be read: [next_change, changes_end).  Each change
      * there that creates or deletes a key in the cached range adjusts `correction` by one. */
     struct kv_position next_change, changes_end;
-    /* The key after which the next call resumes counting the keys that lie in only one of the two
-     * ranges, the cached one and the requested one.  NULL until that counting has begun. */
+    /* To get from a cached count of [c, z) to a count of [d, z), the keys in [c, d) are counted and
+     * subtracted.  Counting such a difference may take several calls.  Each call resumes after
+     * `last_counted_key`, which is NULL at first. */
     struct blob *last_counted_key;
 };
 

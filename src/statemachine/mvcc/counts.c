@@ -31,14 +31,18 @@
 #include <holdfast/state_store.h>
 
 enum {
-    /* The time budget for the first turn of each counting method (see the top of this file), in
-     * units of about 50 ns.  It is enough to scan a small range in one turn. */
+    /* Two methods take turns at counting the keys of a range, until either finishes:
+     *   - Scan the range.
+     *   - Take a cached count, and correct it for the differences in revision and bounds.
+     * Each method's first turn gets this budget, in work units of about 50 ns.  That is enough to
+     * scan a small range. */
     FIRST_TURN_WORK = 256,
-    /* Each later turn is longer by the method's total time so far, divided by this number.  Longer
-     * turns waste less time on reopening cursors. */
+    /* Each turn must reopen its cursors, so turns grow longer to keep that overhead small.  A
+     * counting method that has spent T work units so far gets FIRST_TURN_WORK + T /
+     * TURN_GROWTH_DIVISOR for its next turn. */
     TURN_GROWTH_DIVISOR = 2,
-    /* If deriving a new count from a cached one takes at most this long (in units of about 50 ns),
-     * the new count replaces the old one in the cache. */
+    /* If a new count was derived from a cached one in at most this many work units, the two are
+     * nearly the same, and the new count replaces the old one.  Otherwise the cache keeps both. */
     CHEAP_CORRECTION_WORK = 8192,
 };
 
@@ -94,7 +98,7 @@ static void begin_correction(const struct counting *counting, struct count_progr
 
 /* Returns true if the number of keys can be derived from a cached count.  That requires all changes
  * between the cached and the requested revision: they must be fully applied, and not yet compacted.
- * Call this before every turn, because a compaction can happen between turns. */
+ * Check again whenever a paused count resumes, because a compaction may have run meanwhile. */
 static bool can_use_cached_count(const struct mvcc *mvcc, const struct count_progress *progress)
 {
     bool has_cached_count = progress->cached.lower != NULL;
@@ -201,9 +205,9 @@ static enum err count_from_cache(const struct counting *counting, uint64_t *work
         return err;
     counting->result->n = progress->cached.n + (uint64_t)progress->correction;
     counting->result->complete = true;
-    /* A client that reads a range page by page causes one count per page, and these counts must not
-     * fill the cache.  So drop the old count if the new one, which the caller will cache, was cheap
-     * to derive from it. */
+    /* The caller will cache the new count.  If it was cheap to derive from `progress->cached`, the
+     * two are nearly the same, so drop the older one.  Otherwise a client that reads a range page
+     * by page would fill the cache, with one count of the remaining keys for each page. */
     bool was_cheap = progress->correction_work <= CHEAP_CORRECTION_WORK;
     if (was_cheap)
         count_cache_remove(&counting->mvcc->counts, &progress->cached);
@@ -230,8 +234,9 @@ static enum err take_turn(const struct counting *counting, method_fn *method, ui
     enum err err = method(counting, &left);
     uint64_t budget_used = granted - left;
     uint64_t read_work = counting->mvcc->rows_work - rows_work_before;
-    /* A slow disk read can make the method take longer than `granted`.  `budget_used` never exceeds
-     * `granted`, but `read_work` includes the full time of all reads. */
+    /* A slow disk read can make the method overrun its budget.  `budget_used` is capped at
+     * `granted` and hides the overrun, while `read_work` includes it.  So charge the larger of the
+     * two. */
     uint64_t spent = max_u64(budget_used, read_work);
     *method_work += spent;
     work_spend(work, spent);

@@ -113,15 +113,16 @@ static enum err visit(struct reading *reading, const struct walk *walk)
     if (!is_selected(reading, row.key))
         return OK;
     /* A compaction keeps one version of each key: the one that was current at the compaction
-     * revision.  Skip the key's other compacted changes, which may still be stored. */
+     * revision.  The key's other rows are deleted in the background, so skip any that remain. */
     if (row.at.revision <= mvcc->compacted) {
         enum err err =
             mvcc_find(mvcc, kv_view_at(mvcc->compacted), row.key, &current, reading->work);
         if (err != OK)
             return err == ERR_KEY_NOT_FOUND ? OK : err;
-        /* Test for equality, because a higher position does not always mean a newer change.  An
-         * import from etcd may delete a key at revision 9, and then insert its new version at
-         * revision 7. */
+        /* Test for equality, because an obsolete change can have a higher revision than `current`.
+         * An import from etcd writes out of order: it may delete a key at revision 9, and then
+         * insert the key's new value at revision 7.  The put was written last, so it is the key's
+         * current version, and the delete must be skipped. */
         bool is_current =
             row.at.revision == current.row.at.revision && row.at.sub == current.row.at.sub;
         if (!is_current)

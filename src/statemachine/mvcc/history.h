@@ -9,8 +9,9 @@
 
 #include <stdint.h>
 
-/* Reads one page of the changes that `query` selects.  Stops when the time budget `*work` is spent,
- * so call it again until result->complete is set. */
+/* Reads one page of the changes that `query` selects.  Subtracts the time that it takes from
+ * `*work`, in units of about 50 ns, and pauses when that budget runs out.  Call it again until
+ * result->complete says that the page is finished. */
 MUST_CHECK enum err mvcc_history(struct mvcc *mvcc, const struct history_query *query,
                                  struct history_result *result, uint64_t *work);
 

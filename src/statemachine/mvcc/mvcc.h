@@ -60,8 +60,9 @@ struct mvcc {
     /* `keys` is the number of keys that exist.  `data_bytes` is how many bytes those keys and their
      * values count toward the quota (see key_data_bytes). */
     uint64_t keys, data_bytes;
-    /* An upper bound on the bytes that all changes so far have added to the state's file, plus
-     * `prepaid`. */
+    /* An upper bound on the bytes that all changes so far have added to the state's file, including
+     * the bytes reserved in `prepaid`.  Writes are refused when this total reaches a limit, so that
+     * the disk does not fill up (charges.h). */
     uint64_t charged;
     /* The bytes that are reserved for deleting all existing keys.  Deleting a key takes space,
      * because it adds a row to the history. */
@@ -83,8 +84,9 @@ struct mvcc {
 
     /* ---- fields that are local to this node, so no command's result may depend on them */
 
-    /* A position in the history at or after the latest delete.  A read at any later position can
-     * ignore TABLE_DELETED, because none of the keys that the read sees has been deleted since. */
+    /* No key has been deleted after this position in the history.  So a read at a later position
+     * need not search TABLE_DELETED, the index of deleted keys.  At startup, the position of the
+     * last delete is unknown, and the field is set to the end of the history. */
     struct kv_position last_delete;
     /* The bounds of a range whose keys are still being deleted, but which reads already treat as
      * empty (mvcc_publish_range_delete).  Both are NULL if there is no such range. */
@@ -114,9 +116,9 @@ struct mvcc {
     /* A running total of the estimated processor time of all row reads, in units of about 50 ns.
      * To find the cost of one lookup, compare the values before and after it. */
     uint64_t rows_work;
-    /* The store's total time on disk waits and key checksums (store_work in work.h), as of the last
-     * call of mvcc_spend.  The next call subtracts only the increase from its caller's time
-     * budget. */
+    /* The store keeps a running total of its time for waiting on the disk and for verifying the
+     * checksums of long keys, in units of about 50 ns.  `store_work_spent` is the part of that
+     * total that mvcc_spend has already subtracted from its callers' time budgets (work.h). */
     uint64_t store_work_spent;
     /* Speeds up KV_POP, the operation that finds the first unclaimed job in a queue of keys. */
     struct claim_cache claims;

@@ -146,8 +146,8 @@ static size_t bytes_max_of(const struct list_query *query)
  * step. */
 static void grow_page(const struct listing *listing, size_t item_size)
 {
-    /* The list may end sooner than expected, and the reserved space is then wasted.  So a page
-     * reserves at most GROWTH_MAX times its current size. */
+    /* The estimate may be far too high, because the range may have few keys left.  To limit the
+     * wasted memory, reserve at most GROWTH_MAX times the buffer's current size. */
     enum { LARGE_PAGE_BYTES = 16 * 1024, GROWTH_MAX = 16 };
     struct kv_page *page = &listing->result->items;
     uint64_t needed = page->size + item_size, limit = listing->query->limit;
@@ -321,13 +321,11 @@ static enum err visit(struct listing *listing, const struct walk *walk)
 
 /* ---- scanning the range */
 
-/* A list merges two scans: `live` over TABLE_KEYS, and `deleted` over TABLE_DELETED.  Returns a
- * negative number if the next key comes from `live`, and a positive number if it comes from
- * `deleted`.
+/* Decides which of two iterators has the next key to list: `live` over TABLE_KEYS, or `deleted`
+ * over TABLE_DELETED.  Returns a negative number for `live`, and a positive number for `deleted`.
  *
- * Returns 0 if both scans are at the same key.  That happens after a key has moved from one table
- * to the other.  The scan of the old table then still sees a tombstone, the write buffer's record
- * that the row was removed. */
+ * Returns 0 if both are at the same key.  A key is in only one of the tables, but an iterator also
+ * stops at a row whose removal is still in the write buffer. */
 static int merge_order(const struct listing *listing)
 {
     if (listing->deleted.ended)
@@ -354,11 +352,12 @@ static enum err count_many(struct listing *listing)
     return err;
 }
 
-/* Visits the next live key ahead of its turn, if it is in the same folder as the next deleted key.
+/* A shortcut that avoids examining the many deleted keys of a folder.
  *
- * With the delimiter "/", all keys "a/..." are listed as one item, the folder "a/".  One key that
- * existed at the listed revision is enough to list the folder.  If the live key is such a key, the
- * folder's deleted keys, which may be many, need not be examined. */
+ * With the delimiter "/", all keys "a/..." are listed as one item, the folder "a/".  To list the
+ * folder, it is enough to find one key in it that existed at the listed revision.  So if the next
+ * deleted key and the next live key are in the same folder, try the live key first, even if it
+ * sorts later. */
 static enum err try_live_key_first(struct listing *listing)
 {
     /* A filter must see each key once and in order, which this shortcut does not guarantee. */

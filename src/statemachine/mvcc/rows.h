@@ -50,14 +50,15 @@ struct change_row {
     uint64_t offset;
 };
 
+/* Returns the exact size of the encoded row, which can differ between nodes.  For example, a put
+ * recreates a deleted key.  Its row stores the position of the delete (`change->previous`), but not
+ * on a node that has already removed that delete after a compaction. */
 size_t change_row_size(const struct change_row *change);
 void change_row_encode(const struct change_row *change, unsigned char *out);
 bool change_row_decode(struct slice key, struct slice row, struct change_row *out);
 /* Returns about how many bytes the change takes in the store.  The result depends only on the sizes
- * of the key and the value, so it is the same on all nodes.
- *
- * change_row_size can differ between nodes: a put that recreates a key links to the key's delete
- * only on nodes that still store that delete. */
+ * of the key and the value, so it is the same on all nodes.  Use it instead of change_row_size for
+ * anything that is replicated. */
 uint64_t change_row_weight(const struct change_row *change);
 
 /* ---- TABLE_VERSIONS: shortcuts into the long history of a key

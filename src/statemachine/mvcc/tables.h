@@ -32,9 +32,9 @@ struct tables {
     /* The sum, modulo 2^64, of the checksums of all rows in the replicated tables.  It is the main
      * part of the digest by which nodes compare their states. */
     uint64_t sum;
-    /* For each table, the ranges of keys that are known to be empty, so that scans can skip them.
-     * Record ranges only for tables whose rows are all created by tables_replace.  No other
-     * function updates the ranges, so scans would miss a row that was created elsewhere. */
+    /* For each table, the key ranges that are known to contain no rows, so that scans can skip
+     * them.  Only tables_replace updates the ranges when it creates a row.  So a table whose rows
+     * are also created in other ways must have no ranges here, or scans would miss rows. */
     struct key_gaps gaps[STATE_TABLES];
 };
 

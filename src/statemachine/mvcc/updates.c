@@ -207,12 +207,13 @@ void mvcc_import_delete(struct mvcc *mvcc, struct slice key, const struct index_
     struct change_row change = {
         .at = { mvcc->revision, sub }, .key = key, .previous = before->at, .replaces = true
     };
-    /* Add the delete to the history.  Without it, the cleanup after a compaction (the sweep) would
-     * never free the key's old value. */
+    /* The delete must be in the history, because compaction frees an old value only when it finds
+     * the change that replaced or deleted the value. */
     insert(mvcc, &change, work);
     set_live(mvcc, key, before, NULL);
-    /* Have the old value freed now, because there may never be another compaction.  The whole
-     * history is already compacted, and a full store refuses the writes that would add to it. */
+    /* Have the old value freed without waiting for the next compaction, which may never come.
+     * Compacting again requires a new revision, and an import's delete creates none.  If the store
+     * is full, no put can create a revision either. */
     mvcc_extend_sweep(mvcc, change.at);
 }
 

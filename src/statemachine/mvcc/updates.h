@@ -46,12 +46,11 @@ void mvcc_commit(struct mvcc *mvcc);
 /* Inserts a key that is imported from etcd, without making a new revision.  The key must not exist
  * yet.  Sets *after to the key's new row in TABLE_KEYS.
  *
- * The put goes into the history at the position (`item->revision`, `sub`).  That revision must not
- * exceed the latest one.  `sub` must be higher than that of every change so far, which guarantees
- * that the position is unused.
+ * The put is added to the past revision `item->revision`, which must not exceed the latest one.
+ * That rewrites history, so the caller must first have compacted the whole history (mvcc_jump).
  *
- * The put alters past revisions, so the caller must first make them unreadable.  mvcc_jump does
- * that. */
+ * `sub` is the put's sequence number within that revision.  It must be higher than that of any
+ * change so far, in any revision, so that no two changes get the same position. */
 MUST_CHECK enum err mvcc_import_put(struct mvcc *mvcc, const struct kv_item *item, uint32_t sub,
                                     struct index_row *after, uint64_t *work);
 /* Removes a key during an import from etcd.  The caller must first have compacted the whole history

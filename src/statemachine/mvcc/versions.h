@@ -25,12 +25,11 @@ struct version {
  * ERR_KEY_NOT_FOUND if the key did not exist then.  Call mvcc_read_value to get the value. */
 MUST_CHECK enum err mvcc_find(struct mvcc *mvcc, struct kv_position view, struct slice key,
                               struct version *out, uint64_t *work);
-/* Finds the version of `key` that was current at `view`, for a key that has since been changed or
- * deleted.  `from` is the position of the key's latest change.  Returns ERR_KEY_NOT_FOUND if the
- * key did not exist at `view`.
- *
- * Only versions older than `from` are searched.  So do not call this if `from` is a put before
- * `view`. */
+/* Like mvcc_find, for a caller that already knows `from`, the position of the key's latest change.
+ * That change must be one of these:
+ *   - A put at or after `view`.
+ *   - A delete, at any position.
+ * Returns ERR_KEY_NOT_FOUND if the key did not exist at `view`. */
 MUST_CHECK enum err mvcc_find_before(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                      struct kv_position from, struct version *out, uint64_t *work);
 /* Refers to one change of a key, which is a put or a delete.  If `at.revision` is 0, no change is
@@ -40,14 +39,16 @@ struct change_link {
     bool is_put;
 };
 /* Finds the last change of `key`, put or delete, before the position `view` in the history.  If
- * *out is a delete in a compacted revision, do not read its row, which may have been removed.
+ * that change is a delete in a compacted revision, do not pass out->at to mvcc_read_change:
+ * compaction may have removed the change.
  *
- * A large delete writes its changes gradually.  Until it has written the one for `key`, this
- * function still finds the key's last put, even if mvcc_find already reports the key as gone. */
+ * The result can differ from mvcc_find's while a large range, or the keys of a lease, are being
+ * deleted in steps.  mvcc_find treats all those keys as deleted at once.  This function reports a
+ * key's delete only after a step has written it. */
 MUST_CHECK enum err mvcc_find_link(struct mvcc *mvcc, struct kv_position view, struct slice key,
                                    struct change_link *out, uint64_t *work);
 /* Sets version->value, unless it is set already.  The value points into the store or the write
- * buffer, and is valid until the read ends (tables.h). */
+ * buffer.  It is valid until tables_end_read ends the store's read transaction. */
 MUST_CHECK enum err mvcc_read_value(struct mvcc *mvcc, struct slice key, struct version *version,
                                     uint64_t *work);
 /* Asks the store to load, in the background, the values of up to `n` keys that follow `after` in

@@ -21,7 +21,7 @@ enum {
     /* The memory that each tree node costs beyond its own size: malloc's header of 16 bytes, and
      * one element in the array of changes that a flush builds. */
     NODE_OVERHEAD = 16 + sizeof(struct state_change),
-    PAGE_SHARES = 16,
+    SHARES_PER_PAGE = 16,
     /* LMDB stores a row above this size in overflow pages of its own.  Deleting the row frees those
      * pages without rewriting them. */
     INLINE_ROW_MAX = 2048,
@@ -31,9 +31,7 @@ enum {
 };
 
 /* Compares the keys of two tree nodes.  Each node caches the first bytes of its key in `head`,
- * which usually decides the order.  A head is padded with zeros, so "a" and "a\0" have equal heads.
- * If the heads are equal and one key fits entirely into its head, that key is a prefix of the
- * other, and the shorter key sorts first. */
+ * padded with zeros.  The heads usually decide the order. */
 static inline int node_compare(const struct buffer_node *a, const struct buffer_node *b)
 {
     for (int i = 0; i < BUFFER_HEAD_WORDS; i++)
@@ -41,6 +39,8 @@ static inline int node_compare(const struct buffer_node *a, const struct buffer_
             return a->head[i] < b->head[i] ? -1 : 1;
     if (a->key_size > sizeof a->head && b->key_size > sizeof b->head)
         return slice_compare(buffer_key(a), buffer_key(b));
+    /* The heads are equal, and one key fits entirely into its head.  That key is thus a prefix of
+     * the other, as with "a" and "a\0".  The shorter key sorts first. */
     return (a->key_size > b->key_size) - (a->key_size < b->key_size);
 }
 
@@ -168,9 +168,9 @@ static void account(struct write_buffer *buffer, enum state_table table,
     uint64_t segments = 1u + (node->key_size - 1u) / KEY_SEGMENT_SIZE;
     if (!is_appended)
         buffer->segments += (uint64_t)sign * segments;
-    /* state_row_charge returns the most bytes that a row can add to the file.  For TABLE_REVISIONS
-     * it assumes an append.  A row in the middle can split a page, so use the bound for TABLE_KEYS
-     * instead. */
+    /* state_row_charge returns the most bytes that a row can add to the file.  For TABLE_REVISIONS,
+     * it assumes that the row is appended.  A row that is inserted instead may split a page, so
+     * borrow the formula of TABLE_KEYS, which allows for that. */
     enum state_table charged_as = table == TABLE_REVISIONS && !is_appended ? TABLE_KEYS : table;
     if (!node->tombstone)
         buffer->charge +=
@@ -190,23 +190,24 @@ static bool has_neighbour(struct buffer_node *node)
 }
 
 /* A flush rewrites each existing LMDB page in which it changes a row.  Estimates the share of that
- * cost that is due to the row `node`.  A result of PAGE_SHARES means one whole page. */
+ * cost that is due to the row `node`, in units of 1/SHARES_PER_PAGE of a page. */
 static uint8_t page_share_of(const struct write_buffer *buffer, enum state_table table,
                              struct buffer_node *node)
 {
     if (table != TABLE_REVISIONS)
-        return buffer->writes_adjacent_keys ? 1 : PAGE_SHARES;
+        return buffer->writes_adjacent_keys ? 1 : SHARES_PER_PAGE;
     bool is_appended = !node->tombstone && !buffer->inserts_old_changes;
     /* An appended row goes into a new page, so no existing page is rewritten for it. */
     if (is_appended)
         return 0;
     if (!has_neighbour(node))
-        return PAGE_SHARES;
-    /* Other changed rows probably lie in the same page, which the flush rewrites only once.  So
-     * return only a fraction of a page (PAGE_SHARES), in proportion to this row's size. */
+        return SHARES_PER_PAGE;
+    /* The buffer has a row with a nearby revision, so the two probably share one page rewrite.
+     * This row's share grows with the bytes that it takes in that page.  A large row takes almost
+     * none, because LMDB stores it in overflow pages. */
     size_t bytes = node->tombstone ? buffer->swept_bytes : node->row_size;
     size_t bytes_in_page = bytes < INLINE_ROW_MAX ? bytes : 0;
-    return (uint8_t)(1 + bytes_in_page * PAGE_SHARES / INLINE_ROW_MAX);
+    return (uint8_t)(1 + bytes_in_page * SHARES_PER_PAGE / INLINE_ROW_MAX);
 }
 
 struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)
@@ -216,8 +217,8 @@ struct buffer_usage buffer_usage_of(const struct write_buffer *buffer)
                                   .charge = buffer->charge,
                                   .segments = buffer->segments,
                                   .freed_bytes = buffer->freed_bytes,
-                                  .index_pages = buffer->index_page_shares / PAGE_SHARES,
-                                  .swept_pages = buffer->revisions_page_shares / PAGE_SHARES };
+                                  .index_pages = buffer->index_page_shares / SHARES_PER_PAGE,
+                                  .swept_pages = buffer->revisions_page_shares / SHARES_PER_PAGE };
 }
 
 uint64_t buffer_rewritten_bytes(const struct buffer_usage *buffer, const struct state_stats *store)

@@ -30,7 +30,7 @@ struct buffer_node {
     const unsigned char *key;
     uint16_t key_size;
     /* A flush rewrites each existing LMDB page in which it changes a row.  This is an estimate of
-     * this row's share of that cost, in sixteenths of a page (PAGE_SHARES).  The share is 16 if no
+     * this row's share of that cost, in sixteenths of a page.  The share is 16 if no
      * other changed row lies in the same page, and less if several do. */
     uint8_t page_share;
     bool tombstone : 1;

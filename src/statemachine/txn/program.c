@@ -140,7 +140,9 @@ static bool needs_trial(const struct command *command)
          * the range delete. */
         if (deletes_range && can_fail(op))
             return true;
-        /* A trial checks a revert's condition and size before any key is reverted. */
+        /* A revert can fail at any of its keys, or for lack of space.  So rehearse it first in a
+         * trial run, which finds such a failure without writing any key.  A `dry_run` writes
+         * nothing anyway. */
         if (op->type == KV_REVERT && !op->dry_run)
             return true;
         if (op->type == KV_DELETE && op->scope != SCOPE_KEY)
@@ -174,8 +176,9 @@ static void advance(struct program_run *run, const struct kv_op *op)
     run->next += op->skip;
 }
 
-/* A client can ask that its transaction wait until it can succeed (`must_be_ready`).  Returns true
- * if the operation that has just finished shows that the transaction must keep waiting. */
+/* Returns true if the operation that has just finished shows that the transaction must wait: a
+ * guard (condition) is false, or a queue has too few jobs.  Only a transaction with `must_be_ready`
+ * ever waits. */
 static bool shows_not_ready(const struct step *step)
 {
     const struct command *command = step->command;
@@ -200,9 +203,9 @@ static enum err run_next(struct statemachine *sm, struct program_run *run,
     bool is_program = command->type == COMMAND_PROGRAM;
     const struct kv_op *op = is_program ? &command->ops[run->next] : &lease_keys;
     const struct step step = { sm, run, command, op, &run->outcome.results[run->next], work, NULL };
-    /* All guards (the transaction's conditions) are evaluated before any other operation, so do not
-     * run them again.  Also pass over the branches not taken, whose results have the type
-     * KV_SKIP. */
+    /* A transaction runs in two passes.  The first evaluates the guards (conditions), and sets the
+     * result type of each operation in a branch not taken to KV_SKIP.  The second pass
+     * (`has_run_guards`) runs only the remaining operations. */
     if (run->has_run_guards && is_guard_or_skip(step.result->type)) {
         run->next++;
         return OK;
@@ -278,12 +281,14 @@ static enum write_cost needed_cost_class(const struct program_run *run)
     return returns_data && run->cost == MODERATELY_EXPENSIVE ? EXPENSIVE_RESULTS : run->cost;
 }
 
-/* Returns the index of the failed operation.  For ERR_NOT_READY, the index counts only operations
- * of the same type: in "pop, set, pop", the second pop has the index 1. */
+/* Returns the index of the failed operation, for command_result.failed_op. */
 static uint32_t failed_op_of(const struct program_run *run, const struct command *command)
 {
     if (run->outcome.err != ERR_NOT_READY)
         return run->next;
+    /* The transaction must wait.  The node then tests a reduced copy of it, made of only its guards
+     * or only its pops (wait_condition.h), and needs an index into that copy.  So count only
+     * operations of the same type: in "pop, set, pop", the second pop has the index 1. */
     uint32_t n_of_same_type = 0;
     for (uint32_t i = 0; i < run->next; i++)
         n_of_same_type += command->ops[i].type == command->ops[run->next].type;

@@ -92,13 +92,15 @@ struct program_run {
 /* Begins or continues executing a transaction (COMMAND_PROGRAM) or a COMMAND_END_LEASE, until the
  * time budget `*work` is spent.  The caller must have checked the command's permissions.
  *
- * Call again as long as `run->revision` is nonzero, which means that the command is in progress.
- * After the last call, `result` has the outcome and points into `run`, and the caller must call
- * mvcc_commit.
+ * `run->revision` stays nonzero while the command is unfinished, even if the command only reads.
+ * Call again until it is 0.  Then `result` has the outcome and points into `run`, and the caller
+ * must call mvcc_commit.
  *
- * A failure of the command is reported in `result->err`, not in the return value.  The function
- * returns an error only in two cases: if the store fails, or if a paused read-only transaction
- * needs versions that a compaction has deleted (ERR_COMPACTED). */
+ * A failure of the command is reported in `result->err`.  The function itself returns:
+ *   - An error of the store.
+ *   - ERR_COMPACTED if, between two calls, a compaction has deleted versions that a read-only
+ *     transaction still needs.
+ *   - OK otherwise. */
 MUST_CHECK enum err program_continue(struct statemachine *sm, struct program_run *run,
                                      const struct command *command, uint64_t *work,
                                      struct command_result *result);

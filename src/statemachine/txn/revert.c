@@ -127,9 +127,11 @@ static enum err write_change(const struct step *step, struct slice key, struct v
     return mvcc_put(mvcc, key, before, then->value, 0, &row, step->work);
 }
 
-/* Returns true if `key` is a held lock, and was written again after its creation.  Such a write may
- * have detached the key from its lease, so the test for a lease in must_skip can miss the lock.  A
- * revert must never delete a held lock. */
+/* Returns true if `key` is the key of a held distributed lock, and a put has overwritten it.
+ *
+ * A revert must never delete a held lock.  Reverts skip keys that have a lease, which protects most
+ * locks.  But an overwrite can detach the key from its lease, so such a key needs this extra check.
+ * The lock is still held as long as both the key and the lease exist. */
 static bool is_overwritten_held_lock(const struct step *step, struct slice key,
                                      const struct version *now)
 {

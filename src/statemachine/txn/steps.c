@@ -210,9 +210,9 @@ static enum err put(const struct step *step, struct slice key, const struct vers
     const struct index_row *old = before != NULL ? &before->row : NULL;
     struct growth growth = { 0 };
     growth_add_put(&growth, key.size, old, value.size, lease != 0);
-    /* A trial run, which rehearses the transaction, only simulates range deletes.  The keys in
-     * those ranges still count toward the quota, so a put could fail here that fits in the real
-     * run.  So exempt the put from the quota. */
+    /* In a trial run (a rehearsal of the transaction), range deletes leave their keys stored, and
+     * so free no quota.  A put that fits in the real run could then fail here.  So exempt the put
+     * from the quota. */
     if (step->run->is_trial)
         growth.data_bytes = 0;
     bool is_claim = step->op->type == KV_POP;
@@ -435,13 +435,9 @@ static enum err delete_if_in_range(const struct step *step, struct slice key)
     return err == ERR_KEY_NOT_FOUND ? OK : err;
 }
 
-/* A cheap substitute for a range delete, used in a trial run: a rehearsal of the transaction that
- * is always rolled back.  Most keys of the range stay stored, and later scans skip them
- * (is_hidden).
- *
- * Two kinds of keys are really deleted, because later operations would still see them:
- *   - Keys that an operation names.  Only scans call is_hidden, and lookups do not.
- *   - Keys that the transaction has created.  is_hidden never hides those. */
+/* Simulates a range delete cheaply, in a trial run: a rehearsal of the transaction that is rolled
+ * back afterwards.  The keys stay stored, but the range is noted in `run->hidden`, and the trial's
+ * remaining scans skip it.  The few keys that cannot be hidden this way are really deleted. */
 static enum err simulate_range_delete(const struct step *step)
 {
     struct program_run *run = step->run;
@@ -449,15 +445,20 @@ static enum err simulate_range_delete(const struct step *step)
     uint64_t search_work = step->command->n / OPS_PER_WORK_UNIT;
     enum err err = count_read(step, search_work);
     work_spend(step->work, search_work);
-    run->hidden[run->n_hidden] = run->next;
+    uint32_t this_op_index = run->next;
+    run->hidden[run->n_hidden] = this_op_index;
     run->n_hidden++;
     for (uint32_t i = 0; err == OK && i < step->command->n; i++) {
         const struct kv_op *op = &step->command->ops[i];
-        size_t size = i < run->next ? run->outcome.results[i].value.size : 0;
+        size_t size = i < this_op_index ? run->outcome.results[i].value.size : 0;
         struct kv_item item;
+        /* This range delete is only simulated: the keys stay stored, and scans skip them.  But `op`
+         * looks up a single key, and would still find it.  So really delete that key. */
         bool names_a_key = op->type != KV_SKIP && op->scope == SCOPE_KEY;
         if (names_a_key)
             err = delete_if_in_range(step, op->key);
+        /* The simulated range delete does not hide keys that this transaction has created.  So
+         * really delete the keys that an earlier append or pop has created in the range. */
         bool may_have_created_key = (op->type == KV_APPEND || op->type == KV_POP) && size > 0;
         if (may_have_created_key)
             for (struct slice items = slice_of(run->values.bytes + at, size);
@@ -524,7 +525,8 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
 {
     const struct step *step = arg;
     const struct program_run *run = step->run;
-    /* Skip a key that is still stored only because its range delete was simulated. */
+    /* In a trial run (a rehearsal of the transaction), a range delete saves time by leaving its
+     * keys stored and marking them as hidden.  Skip those keys. */
     if (is_hidden(step, key, version->row.at.revision))
         *choice = LIST_SKIP;
     /* When the page is full, the listing visits one more key to learn whether the range has more
@@ -537,9 +539,9 @@ static enum err on_listed_key(const void *arg, struct slice key, struct version 
     return err == OK ? count_read(step, run->n_hidden + value_work) : err;
 }
 
-/* The mvcc_list filter for a listing with a pattern or a delimiter.  It tests the pattern itself
- * instead of leaving that to mvcc_list, so that keys that do not match also count toward the
- * transaction's read limit. */
+/* The mvcc_list filter for a listing with a pattern or a delimiter.  The pattern is matched here
+ * and not in mvcc_list, so that keys that do not match also count toward the transaction's read
+ * limit. */
 static enum err on_searched_key(const void *arg, struct slice key, struct version *version,
                                 enum list_choice *choice)
 {
@@ -620,9 +622,11 @@ static struct slice first_key_of_page(const struct program_run *run)
     return item.key;
 }
 
-/* Deletes `key` if it is still stored, although the transaction has deleted a range that contains
- * it.  That happens in a trial run, a rehearsal that only simulates range deletes.  Call this
- * before creating `key`, because mvcc_put can create only a key that is not stored. */
+/* Call before creating `key`, because mvcc_put can create only a key that is not stored.
+ *
+ * In a trial run (a rehearsal of the transaction), a range delete leaves its keys stored, and only
+ * hides them from scans.  If `key` is such a hidden key, this function removes it from the
+ * store. */
 static enum err delete_if_hidden(const struct step *step, struct slice key)
 {
     struct version hidden;
@@ -661,8 +665,9 @@ static enum err create(const struct step *step, struct slice key)
  *
  *     <queue prefix><padding><transaction's revision>-<index of the operation>
  *
- * The two numbers make the key unique.  `padding`, such as "~", makes the key sort after a
- * hand-named key such as "q/zebra".  It is empty if the key sorts last without it. */
+ * The two numbers make the key unique.  A new item must sort last in its queue, and `padding`
+ * ensures that where the numbers do not: "q/0042" sorts before a client's key "q/zebra", but
+ * "q/~0042" sorts after it.  Usually `padding` is empty. */
 static struct slice appended_key(const struct step *step, struct slice padding, char *buf)
 {
     char *suffix = slice_copy(slice_copy(buf, step->op->key), padding);
@@ -671,11 +676,13 @@ static struct slice appended_key(const struct step *step, struct slice padding, 
     return slice_of(buf, (size_t)(suffix - buf) + APPEND_SUFFIX_SIZE);
 }
 
-/* Returns the character to put in front of a new queue item's name, so that the item sorts after an
- * existing item named `text`.  If `text` begins with that same character, one is not enough.
+/* Returns a character to insert into a new queue item's key, so that the key sorts last in the
+ * queue.  `text` is the rest of the queue's highest key, from the point of insertion on.
  *
- * The character is "~" if possible, which keeps the key ASCII.  The second choice is U+10FFFF,
- * which keeps the key valid UTF-8.  The last resort is the byte 0xff. */
+ * The result is the lowest of these that is at least as high as the first character of `text`:
+ *   - "~", which keeps the key ASCII.
+ *   - U+10FFFF, which keeps the key valid UTF-8.
+ *   - The byte 0xff. */
 static struct slice padding_character(struct slice text)
 {
     const struct slice tilde = slice_text("~"), last_of_utf8 = slice_text("\xf4\x8f\xbf\xbf");
@@ -701,14 +708,16 @@ static struct slice leading_padding(struct slice text)
 }
 
 /* Returns a key for a new queue item that sorts after `last`, the queue's highest key.  The key is
- * stored in `buf`.  For example, "q/0042" would sort before "q/zebra", so it is padded to
- * "q/~0042". */
+ * stored in `buf`.
+ *
+ * For example, let `last` be "q/zebra".  The usual generated key, such as "q/0042", would sort
+ * before it.  So the function inserts padding, and returns "q/~0042". */
 static struct slice appended_key_after(const struct step *step, struct slice last, char *buf)
 {
     const char *name = (const char *)last.data + step->op->key.size;
     size_t name_size = last.size - step->op->key.size;
-    /* Copy only the padding of `last`, not the rest of its name, because the client may lack
-     * permission to read `last`. */
+    /* Copy only the padding from `last`: the "~~" of "q/~~zebra", but not "zebra".  The new key is
+     * returned to the client, which may lack permission to see `last`. */
     const struct slice old_padding = leading_padding(slice_of(name, name_size));
     struct slice key = appended_key(step, old_padding, buf);
     if (slice_compare(key, last) > 0)
@@ -777,14 +786,15 @@ static enum err check_claim(const struct step *step, struct slice job, bool *is_
     return OK;
 }
 
-/* Counts one available item of a queue, for a KV_POP with `dry_run`.  Tells mvcc_list to stop once
- * the count reaches op->number, the number of items that the client wants. */
+/* Counts one available job of a queue, for a KV_POP with `dry_run`.  Tells mvcc_list to stop once
+ * the count reaches op->number, the number of jobs that the client wants. */
 static void count_available_job(const struct step *step, enum list_choice *choice)
 {
     step->run->available_jobs++;
     *choice = step->run->available_jobs >= step->op->number ? LIST_STOP : LIST_SKIP;
-    /* The claim cache records unbroken runs of claimed jobs.  This job is free, but the scan may go
-     * on past it.  Stop recording, or the job would end up inside such a run. */
+    /* The scan records the jobs that it skips in a cache, as a range of jobs that workers have
+     * claimed.  This job may be skipped although it is unclaimed, so turn the cache off for the
+     * rest of the scan. */
     step->run->uses_claim_cache = false;
 }
 
@@ -798,13 +808,9 @@ static enum err on_job_to_count(const void *arg, struct slice job, struct versio
     return err;
 }
 
-/* The filter that mvcc_list calls for each job in the queue, for a pop that claims a job (marks it
- * as taken) instead of deleting it.  The filter ends the listing in two cases:
- *   - `job` is free.  The filter puts it into run->page.
- *   - The claim cache knows that the next jobs are claimed.  The filter sets
- *     run->jump_to, so that the caller can skip those jobs.
- *
- * With `dry_run`, the filter only counts the free jobs, until it has found enough. */
+/* The filter with which mvcc_list searches a queue for a free job, one that no worker has claimed.
+ * At a free job, the filter adds the job to run->page and stops the listing.  A `dry_run` only
+ * counts the free job. */
 static enum err on_claimable_job(const void *arg, struct slice job, struct version *version,
                                  enum list_choice *choice)
 {
@@ -812,6 +818,8 @@ static enum err on_claimable_job(const void *arg, struct slice job, struct versi
     struct program_run *run = step->run;
     bool uses_cache = run->uses_claim_cache;
     uint64_t counted = 0;
+    /* If the cache knows that the jobs from here to some later key are all claimed, stop the
+     * listing.  The caller restarts it after that key, `run->jump_to`. */
     if (uses_cache)
         run->jump_to = claim_scan_jump(&run->claim_scan, job, &counted);
     if (run->jump_to.size > 0) {
@@ -1029,12 +1037,13 @@ enum err operation_run(const struct step *step)
     return step->run->is_trial ? simulate_range_delete(step) : delete_range(step);
 }
 
-/* Counts the deletion of `n` keys toward the transaction's read limit, in addition to the cost of
- * reading them.  Does nothing for an ordinary (NOT_EXPENSIVE) transaction, whose limit is so low
- * that it can reach only about 1,000 keys anyway. */
+/* Deletes take time too, so this function counts the work of deleting `n` keys against the
+ * transaction's limit on processor time, `run->read_left`. */
 static enum err count_deletes(const struct step *step, uint64_t n)
 {
     enum { WORK_DELETE = 4 * WORK_LOOKUP };
+    /* A NOT_EXPENSIVE transaction can reach only about 1,000 keys.  Deleting so few is fast, so its
+     * deletes are not counted. */
     return step->run->cost == NOT_EXPENSIVE ? OK : count_read(step, WORK_DELETE * n);
 }
 
@@ -1054,9 +1063,9 @@ enum err operation_plan(const struct step *step)
         return OK;
     if (step->command->type == COMMAND_PROGRAM)
         return list_filtered(step, list_query_of(op), on_key_to_delete);
+    /* The command is a COMMAND_END_LEASE, which deletes all keys of the lease. */
     const struct lease *lease = statemachine_lease(step->sm, step->command->lease.id);
-    /* A key with a time to live has a lease of its own.  Such a lease is not kept in memory, so
-     * `lease` is NULL. */
+    /* statemachine_lease does not find single-key leases (own_leases.h), so count 1 for NULL. */
     uint64_t n_keys = lease != NULL ? lease->n_keys : 1;
     enum err err = count_read(step, (1 + WORK_ITEM) * n_keys);
     return err == OK ? count_deletes(step, n_keys) : err;

@@ -336,7 +336,7 @@ enum err create_clean_up(const char *path, bool committed, char *message)
                : storage_fail_code(message, code, "clean up an interrupted creation in", path);
 }
 
-enum err create_undo(const char *path, char *message)
+enum err remove_created_environments(const char *path, char *message)
 {
     int code = 0;
     files_make_directory(&code, path, CREATING_DIRECTORY);

@@ -52,6 +52,6 @@ MUST_CHECK enum err create_clean_up(const char *path, bool committed, char *mess
 /* Removes the log and the state that create_environments has created.  If the process crashes
  * during the removal, the directory looks as if its creation was interrupted, and the next start
  * cleans it up. */
-MUST_CHECK enum err create_undo(const char *path, char *message);
+MUST_CHECK enum err remove_created_environments(const char *path, char *message);
 
 #endif

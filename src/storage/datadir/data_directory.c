@@ -222,8 +222,8 @@ static enum err open_existing_or_create(struct data_directory *dir, struct ident
         random_bytes(identity->incarnation, INCARNATION_SIZE);
     if (err != OK)
         return err;
-    /* No two directories may share an incarnation.  Clear the flag, so that a later call with the
-     * same `identity` draws a new one. */
+    /* Each directory needs its own random id (`incarnation`).  Clear the flag, so that a later call
+     * with the same `identity` generates a new id instead of reusing this one. */
     identity->incarnation_chosen = false;
     dir->created = true;
     return create_environments(path, &(struct creation){ .identity = identity }, message);
@@ -320,9 +320,10 @@ enum err data_directory_clear_unused(const char *path, char *message)
     if (err == OK)
         err = meta_read(path, "log", &term, 1, message);
     /* A node stores a nonzero term before it votes or acknowledges any entry.  So a node whose term
-     * is 0 has promised nothing, and create_undo can safely remove its files. */
+     * is 0 has promised nothing, and its files can safely be removed. */
     if (err == OK)
-        err = strcmp(term.text, "0") == 0 ? create_undo(path, message) : ERR_NOT_FOUND;
+        err = strcmp(term.text, "0") == 0 ? remove_created_environments(path, message)
+                                          : ERR_NOT_FOUND;
     if (fd >= 0)
         close(fd);
     return err;
@@ -352,9 +353,11 @@ static unsigned count_missing_directories(const char *path)
     return n;
 }
 
-/* This function does not lock the directory, because the lock file would stay behind if the backup
- * to be restored turned out to be unusable.  data_directory_restore takes the lock later, and
- * checks the directory's contents again. */
+/* Creates the directory `path` if necessary, and in it the marker file RESTORING_FILE.
+ *
+ * The directory is not locked yet, because the lock file would stay behind if the backup turned out
+ * to be unusable.  data_directory_restore takes the lock later, and checks the directory's contents
+ * again. */
 enum err data_directory_announce_restore(const char *path, struct restore_announcement *out,
                                          char *message)
 {

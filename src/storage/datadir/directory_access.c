@@ -153,13 +153,16 @@ static bool remove_world_access(int fd, const struct stat *file, const struct st
 /* ---- Checking who owns the components of the path */
 
 struct path_owners {
-    /* The file whose owner a process switches to if it runs as root.  This is the first symbolic
-     * link in the path that root does not own.  Without such a link, it is the last component that
-     * exists. */
+    /* A process started as root switches to the user `owner.st_uid`.  Normally `owner` is the stat
+     * of the data directory, or of its nearest existing parent.
+     *
+     * If the path has symbolic links that root does not own, `owner` is the lstat of the first one.
+     * That keeps a user from planting a link to gain another user's rights. */
     struct stat owner;
-    /* The first component of the path that another user may have planted in a world-writable
-     * directory.  If the path is /tmp/db/n1 and another user owns /tmp/db, `untrusted_length` is
-     * strlen("/tmp/db"), and `untrusted_owner` is that user.  The length is 0 if there is none. */
+    /* The length of the path up to and including its first untrusted component, or 0 if there is
+     * none.  A component is untrusted if another user, `untrusted_owner`, may have planted it in a
+     * world-writable directory.  If Eve owns /tmp/db, the length for /tmp/db/n1 is
+     * strlen("/tmp/db"). */
     int untrusted_length;
     uid_t untrusted_owner;
 };
@@ -190,10 +193,12 @@ static struct path_owners find_owners(const char *path)
             found.untrusted_length = size;
             found.untrusted_owner = part.st_uid;
         }
-        /* A process started as root will switch to the user in `found.owner`.  At the first
-         * symbolic link that root does not own, choose the owner of the link, not of its target.
-         * Otherwise a user could plant a link to make us write to another user's files. */
-        if (found.owner.st_uid == 0 && S_ISLNK(part.st_mode))
+        /* A process started as root will switch to the user `found.owner.st_uid`.  Choose the owner
+         * of the first symbolic link that root does not own, not the owner of its target.
+         * Otherwise Eve could plant a link to Bob's directory, and make the process write there as
+         * Bob. */
+        bool has_found_non_root_link = found.owner.st_uid != 0;
+        if (S_ISLNK(part.st_mode) && !has_found_non_root_link)
             found.owner = part;
         if (stat(prefix, &parent) != 0)
             break;

@@ -1,16 +1,6 @@
-/* directory_lock.c - keeps a second process out of a data directory, by locking two bytes of the
- * empty file LOCK.
- *
- * The first byte has an open file description (OFD) lock.  This is the lock that protects the
- * directory, and it also blocks a second attempt by the same process.
- *
- * The second byte has a traditional POSIX lock, only so that another process can ask the kernel for
- * the holder's pid.  The kernel translates that pid into the pid namespace of the asking process.
- * A pid that was simply written into the file could name the wrong process when read in another
- * container.
- *
- * A lock on a third byte does not protect anything.  With that lock, a command asks the node to
- * release the directory (directory_release.h). */
+/* directory_lock.c - keeps a second process out of a data directory, by locking the empty file
+ * LOCK.  Further locks on that file let another process find the holder's pid, and ask the holder
+ * to release the directory. */
 #include "directory_lock.h"
 
 #include "../crash_point.h"
@@ -25,7 +15,18 @@
 #include <stdio.h>
 #include <unistd.h>
 
-enum { BYTE_EXCLUSIVE, BYTE_HOLDER, BYTE_RELEASE };
+enum {
+    /* The lock on this byte protects the directory.  It is an open file description (OFD) lock, so
+     * it also blocks a second attempt by the same process. */
+    BYTE_EXCLUSIVE,
+    /* The directory's holder takes a traditional POSIX lock on this byte, so that other processes
+     * can ask the kernel for the holder's pid.  Unlike a pid written into the file, the kernel's
+     * answer is also right in another pid namespace. */
+    BYTE_HOLDER,
+    /* `holdfast recover --running` locks this byte to ask the running node to close and unlock the
+     * directory (directory_release.h). */
+    BYTE_RELEASE,
+};
 enum { RELEASE_POLL_MS = 50 };
 
 static struct flock lock_on(off_t byte)

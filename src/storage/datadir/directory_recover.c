@@ -6,9 +6,9 @@
  * provided that it begins at entry 1.  A damaged file is renamed and kept, never deleted.
  *
  * The recovery writes a new log with the kept entries and two new ones.  The first raises the
- * revision above all that the old cluster may have issued.  The second is a configuration with only
- * this node.  The node gets a new id, so nothing that the old cluster recorded about it, such as
- * its removal, still applies.
+ * revision to a number chosen by the caller, which should exceed every revision of the old cluster.
+ * The second is a configuration with only this node.  The node gets a new id, so nothing that the
+ * old cluster recorded about it, such as its removal, still applies.
  *
  * The recovery takes effect when the new log's data file is renamed into place.  A crash at any
  * point is safe. */
@@ -514,9 +514,9 @@ static enum err replace_state(const struct plan *plan, char *message)
     enum err err = create_empty_state(plan->path, &plan->identity, message);
     if (err != OK)
         return err;
-    /* A recovery never deletes data.  So also keep the previous state that an interrupted snapshot
-     * installation may have left in OLD_STATE_DIRECTORY.  The next start would delete that
-     * folder. */
+    /* Keep the damaged state under another name.  Also keep the previous state that an interrupted
+     * snapshot installation may have left in OLD_STATE_DIRECTORY.  The next start would otherwise
+     * delete that folder. */
     preserve_damaged_state(&code, plan, OLD_STATE_DIRECTORY);
     preserve_damaged_state(&code, plan, STATE_DIRECTORY);
     files_move(&code, plan->path, EMPTY_STATE_DIRECTORY, STATE_DIRECTORY);

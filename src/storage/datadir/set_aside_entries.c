@@ -1,5 +1,8 @@
 /* set_aside_entries.c - saves a copy of the log entries that a snapshot installation is about to
- * erase.  The copy is a precaution, because the snapshot may lack the changes of those entries.
+ * erase.
+ *
+ * If other members have lost their disks, the leader's snapshot may lack committed writes.  This
+ * node's log may then be the only place where those writes still exist.
  *
  * The copy is a new log, in a folder that is laid out like a data directory.  So `holdfast inspect`
  * and `holdfast recover` work on it. */

@@ -55,9 +55,8 @@ bool data_directory_request_check(const char *path)
      * If a power failure loses the file, the node will run into any damage again later. */
     int fd = openat(directory, CHECK_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW,
                     files_mode(0600));
-    /* Creating CHECK_FILE can fail on a full disk.  That does no harm if the node has renamed its
-     * state file to DISCARDED_FILE, to make room for a snapshot.  The next start notices the
-     * missing state file anyway, so report success. */
+    /* A full disk may have prevented creating CHECK_FILE.  Return true anyway if the node has
+     * discarded its state file, because the next start detects a discarded state by itself. */
     bool is_discarded = faccessat(directory, DISCARDED_FILE, F_OK, 0) == 0;
     close(directory);
     return (fd >= 0 && close(fd) == 0) || is_discarded;

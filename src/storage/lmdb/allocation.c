@@ -186,8 +186,8 @@ static bool serve_request(struct allocation *allocation, MDB_env *env, uint64_t 
         return copy_on_write_grow(&allocation->copy_on_write, env,
                                   allocation->requested_spare_bytes + tail_reserve);
     uint64_t end = MIN(bytes, lmdb_map_bytes(env) - tail_reserve) + tail_reserve;
-    /* The event loop chose `bytes` so that some disk space stays free.  No further margin is needed
-     * here. */
+    /* allocation_grow need not keep any disk space free here.  The caller of allocation_request has
+     * already chosen `bytes` low enough to leave some. */
     uint64_t extra_margin_bytes = 0;
     return allocation_grow(allocation, env, end, extra_margin_bytes) >= end;
 }

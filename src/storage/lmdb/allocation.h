@@ -29,8 +29,8 @@
 #include "in_place.h"
 
 struct allocation {
-    /* True on a witness (a voter that stores no data).  Its files grow by 32 pages at a time
-     * instead of 1 MiB. */
+    /* True on a witness (a voter that stores no data).  Its files grow in smaller steps: 32 pages
+     * (128 KiB with 4 KiB pages) instead of 1 MiB. */
     bool is_witness;
 
     /* True once the file system has turned out to be copy-on-write, like btrfs.  The field
@@ -65,10 +65,11 @@ void allocation_start(struct allocation *allocation, MDB_env *env);
  * when the data file is about to be replaced. */
 void allocation_release_ballast(struct allocation *allocation, MDB_env *env);
 
-/* Returns the size of one step by which the file grows.
+/* Returns how many bytes the data file grows by at a time: 1 MiB, or less on a witness.
  *
- * The store also keeps one step in reserve, and does not report it to the node.  LMDB needs new
- * pages even to delete rows, so without that reserve a full store could never free space. */
+ * The same number of bytes is reserved for deletes, and is never reported as available space.  LMDB
+ * needs new pages even to delete rows, so without that reserve a full store could never free
+ * space. */
 uint64_t allocation_step_bytes(const struct allocation *allocation, MDB_env *env);
 
 /* Tries to allocate disk blocks for the first `bytes` of the data file, leaving at least
@@ -92,12 +93,13 @@ void allocation_end_write(void);
 
 /* ---- Call these only on the store's writer thread, and never during a write transaction. */
 
-/* Call after each commit.  Detects a copy-on-write file system by checking whether LMDB's meta
- * pages have moved on the disk, or share their blocks with another file.  On such a file system,
- * adjusts the reserved disk space.
+/* Call after each commit.  `grown_bytes` is how much the commit increased the total size of the
+ * pages in use.  `freed_bytes` is the size of the pages that it freed.
  *
- * `grown_bytes` is how much the commit increased the total size of the pages in use.  `freed_bytes`
- * is the size of the pages that it freed. */
+ * Detects a copy-on-write file system by checking whether LMDB's meta pages have moved on the disk,
+ * or share their blocks with another file.  On such a file system, refills the filler file that
+ * reserves disk space (ballast.h).  If the disk is getting full, instead shrinks that file by up to
+ * `grown_bytes`, and gives the blocks of freed pages back to the file system. */
 void allocation_on_commit(struct allocation *allocation, MDB_env *env, uint64_t grown_bytes,
                           uint64_t freed_bytes);
 /* Call when a write of `bytes` has found no disk space.  A copy-on-write file system needs new

@@ -138,9 +138,8 @@ uint64_t ballast_shrink(const char *path, uint64_t bytes, uint64_t piece_bytes)
             if (code == 0)
                 made += piece_bytes;
         }
-        /* The new file has filled the disk after `made` bytes, short of `target`.  Go around again,
-         * and shrink the file to one piece less than `made`, so that the disk has some free
-         * space. */
+        /* The new ballast file has filled the disk.  Lower `target`, so that the outer loop's next
+         * call of `shorten` cuts one piece off the file and the disk has some free space again. */
         if (code != 0)
             target = saturating_sub(made, piece_bytes);
         if (made == 0)

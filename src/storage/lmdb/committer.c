@@ -131,29 +131,32 @@ static bool begin_write(struct committer *committer, struct lmdb_txn *txn, struc
     return !effect->was_refused;
 }
 
-/* Extends the file to the offset `end` before a commit, where that is necessary or saves time.
- * Returns an errno if a necessary extension fails, and otherwise 0. */
-static int lengthen_before_commit(struct committer *committer, uint64_t end, bool grows,
+/* If the commit needs a longer file, extends the file to at least `end` bytes.  Returns 0, or an
+ * errno if the commit must not go ahead. */
+static int lengthen_before_commit(struct committer *committer, uint64_t end, bool appends_pages,
                                   bool bypasses_free_list)
 {
     if (bypasses_free_list) {
-        /* LMDB does not write free pages, so it may leave the file shorter than `end`.  The next
-         * start accepts a short file only if the missing pages are in the free list.  Here they may
-         * not be, so the file must have its full length. */
+        /* This commit does not record its freed pages in LMDB's free list, so the file must really
+         * cover them all.
+         *
+         * LMDB never writes a page that one transaction both allocates and frees, so that page
+         * could lie beyond the end of the file.  At the next start, Holdfast would take a page that
+         * is neither in the file nor in the free list for damage. */
         return allocation_lengthen(&committer->allocation, committer->env, end);
     }
     /* One large extension is faster than LMDB's many small ones.  An error can be ignored, because
      * LMDB's writes then extend the file. */
-    if (grows)
+    if (appends_pages)
         allocation_lengthen(&committer->allocation, committer->env, end);
     return 0;
 }
 
-/* Commits `txn`, or marks it as failed if there is not enough space.  `used` is the size in bytes
- * of all pages that are in use after the changes of `txn`.  For a transaction that frees space, it
- * is the special value MAY_USE_RESERVE instead. */
-static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn, uint64_t used,
-                              enum attempt attempt, struct effect *effect)
+/* Commits `txn`, or marks it as failed if there is not enough space.  `bytes_in_use` is the size of
+ * all pages that are in use after the changes of `txn`.  For a transaction that frees space, it is
+ * the special value MAY_USE_RESERVE instead. */
+static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
+                              uint64_t bytes_in_use, enum attempt attempt, struct effect *effect)
 {
     MDB_env *env = committer->env;
     MDB_envinfo info;
@@ -165,13 +168,14 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     uint64_t wanted = end + free_list_bytes(txn->txn) + reserve;
     uint64_t disk_left_bytes = attempt < ATTEMPT_ALL_SPACE ? DISK_RESERVE_BYTES : 0;
     uint64_t allocated = allocation_grow(&committer->allocation, env, wanted, disk_left_bytes);
-    bool grows = end > (info.me_last_pgno + 1) * page;
-    /* The file never shrinks, so an earlier transaction may have left `end` inside the reserve.
-     * That must not block a transaction that only reuses free pages, so judge such a transaction by
-     * `used`. */
-    uint64_t occupied = grows ? end : used;
-    bool uses_reserve = occupied + reserve > allocated;
-    bool may_use_reserve = used == MAY_USE_RESERVE;
+    bool appends_pages = end > (info.me_last_pgno + 1) * page;
+    bool appends_into_reserve = appends_pages && end + reserve > allocated;
+    /* `end`, the high-water mark of the file, never goes down, and an earlier delete may have
+     * raised it into the reserve.  That must not block a transaction that only reuses free pages.
+     * Such a transaction just has to leave `reserve` bytes free anywhere in the file. */
+    bool leaves_too_little_free = !appends_pages && bytes_in_use + reserve > allocated;
+    bool uses_reserve = appends_into_reserve || leaves_too_little_free;
+    bool may_use_reserve = bytes_in_use == MAY_USE_RESERVE;
     if (end > allocated || (uses_reserve && !may_use_reserve)) {
         lmdb_txn_fail(txn, MDB_MAP_FULL);
         return;
@@ -180,7 +184,7 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     if (!begin_write(committer, txn, effect))
         return;
     bool bypasses_free_list = attempt == ATTEMPT_FREE_LATER;
-    int lengthen_error = lengthen_before_commit(committer, end, grows, bypasses_free_list);
+    int lengthen_error = lengthen_before_commit(committer, end, appends_pages, bypasses_free_list);
     if (lengthen_error != 0) {
         lmdb_txn_fail(txn, lengthen_error);
         allocation_end_write();
@@ -198,8 +202,11 @@ static void commit_if_it_fits(struct committer *committer, struct lmdb_txn *txn,
     allocation_end_write();
 }
 
-/* Returns true if LMDB has certainly not called fdatasync since paced_flush_count returned
- * `count_before`.  paced_flush_count counts the calls that go through our wrapper of fdatasync. */
+/* Returns true if the current commit has certainly not reached fdatasync, so that it can be
+ * retried.
+ *
+ * Our wrapper of fdatasync counts its calls.  `count_before` is that count from before the
+ * commit. */
 static bool no_fdatasync_has_begun(MDB_env *env, uint64_t count_before)
 {
     if (paced_flush_count() != count_before)
@@ -274,14 +281,16 @@ static struct lmdb_txn try_commit(struct committer *committer, enum attempt atte
     return txn;
 }
 
-/* Returns how many pages from `committer->unlisted` the next commit should add to LMDB's free list.
- *
- * LMDB stores all page numbers that a commit adds in one row.  A row larger than a page needs
- * adjacent free pages, which a full file may lack.  So take at most half a page of numbers.  The
- * other half is for the pages that the commit itself frees. */
+/* A large delete may free more pages than one commit can record in LMDB's free list.  The page
+ * numbers then wait in `committer->unlisted`.  Returns how many of them the next commit should
+ * record. */
 static size_t pages_to_list(const struct committer *committer)
 {
-    return MIN(committer->n_unlisted, lmdb_page_bytes(committer->env) / 2 / sizeof(size_t));
+    size_t ids_per_page = lmdb_page_bytes(committer->env) / sizeof(size_t);
+    /* LMDB stores the ids of all pages that a commit frees in one row.  That row must fit into one
+     * page, because a full file may lack adjacent free pages.  Fill at most half a page with ids
+     * from `unlisted`, because the commit frees some pages of its own too. */
+    return MIN(committer->n_unlisted, ids_per_page / 2);
 }
 
 /* A committer_build_fn for a transaction that changes no data.  `committer->unlisted` holds pages

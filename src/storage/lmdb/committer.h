@@ -24,9 +24,9 @@ enum attempt {
      * file may also grow into the last 16 MiB of the disk (DISK_RESERVE_BYTES), which are otherwise
      * left free. */
     ATTEMPT_ALL_SPACE,
-    /* The commit leaves the pages that it frees out of LMDB's free list.  Listing them all at once
-     * would take one large row, and the file may lack adjacent free pages for that row.  Later
-     * commits list them, a few hundred at a time. */
+    /* The commit does not update LMDB's free list.  Recording all freed pages at once would take
+     * one large row, and the file may lack adjacent free pages for that row.  Later commits add the
+     * freed pages to the free list, a few hundred at a time. */
     ATTEMPT_FREE_LATER,
 };
 
@@ -60,8 +60,8 @@ typedef uint64_t committer_build_fn(void *arg, struct lmdb_txn *txn, enum attemp
 
 /* Attaches the committer to `env`.  `used_bytes` is the size of the pages in use in `env`.
  *
- * Zero `*committer` before the first call only.  If the store's file is later replaced, call this
- * again with the new `env`. */
+ * The caller must zero `*committer` before the first call.  If the store's file is later replaced,
+ * call this again with the new `env`, and do not zero `*committer` again. */
 void committer_attach(struct committer *committer, const char *name, MDB_env *env,
                       uint64_t used_bytes);
 void committer_fini(struct committer *committer);

@@ -100,9 +100,9 @@ static void shrink_ballast(struct copy_on_write *blocks, MDB_env *env, uint64_t 
  * reserve space.  Returns the number of bytes freed. */
 static uint64_t release_ballast_piece(const char *path, uint64_t piece_bytes)
 {
-    /* ballast_shrink rounds the new size down to a multiple of `piece_bytes`, so asking for one
-     * byte less removes the whole last piece. */
-    return ballast_shrink(path, saturating_sub(ballast_bytes(path), 1), piece_bytes);
+    uint64_t last_byte_offset = saturating_sub(ballast_bytes(path), 1);
+    uint64_t last_piece_offset = last_byte_offset / piece_bytes * piece_bytes;
+    return ballast_shrink(path, last_piece_offset, piece_bytes);
 }
 
 /* Grows the ballast (the file that reserves disk space) to `target_bytes`, in pieces of
@@ -210,8 +210,8 @@ void copy_on_write_start(struct copy_on_write *blocks, MDB_env *env, uint64_t st
     blocks->min_bytes = step_bytes + (is_witness ? step_bytes : BALLAST_FOR_DELETES_BYTES);
     blocks->target_bytes = ballast_bytes(path) + beyond_length;
     blocks->regrow_after_ms = 0;
-    /* The file has just been opened, so we do not know how many of its blocks belong to free pages.
-     * Assume that all of them do. */
+    /* We do not know yet how many of the data file's blocks belong to free pages.  Assume that all
+     * of them do. */
     blocks->unpunched_bytes = file.block_bytes;
     blocks->punched_before_txn = 0;
     resize_ballast(blocks, env);
@@ -272,8 +272,8 @@ bool copy_on_write_make_space(struct copy_on_write *blocks, MDB_env *env, uint64
         publish_ballast(blocks, env);
         return missing > 0;
     }
-    /* The caller checks the free disk space next.  Sync again, or the file system may still count
-     * the blocks that were just freed as used. */
+    /* The caller checks the free disk space next.  Without a sync, the file system might not yet
+     * report the space that shrink_ballast has freed. */
     punch_holes_and_sync(blocks, env);
     publish_ballast(blocks, env);
     return true;
@@ -286,13 +286,13 @@ void copy_on_write_on_commit(struct copy_on_write *blocks, MDB_env *env, uint64_
     blocks->unpunched_bytes += freed_bytes;
     return_free_pages_if_due(blocks, env);
 
-    /* The commit has taken `grown_bytes` of free disk space.  If too little is left, release up to
-     * that much from the ballast, a filler file that reserves disk space.
-     *
-     * We aim to keep DISK_RESERVE_BYTES free, plus DATA_FILE_STEP_BYTES so that the other store on
-     * this disk (the log or the state) can grow once. */
+    /* The log and the state share the disk.  So leave DATA_FILE_STEP_BYTES free for the other store
+     * to grow, in addition to the usual reserve. */
+    uint64_t wanted_free_bytes = DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES;
     uint64_t free_bytes = assumed_free_bytes(disk_free_bytes(env));
-    uint64_t deficit = saturating_sub(DISK_RESERVE_BYTES + DATA_FILE_STEP_BYTES, free_bytes);
+    uint64_t deficit = saturating_sub(wanted_free_bytes, free_bytes);
+    /* Cover the deficit by shrinking the ballast, a filler file that reserves disk space.  Shrink
+     * it by no more than this commit has taken from the disk. */
     blocks->target_bytes = saturating_sub(blocks->target_bytes, MIN(grown_bytes, deficit));
     resize_ballast(blocks, env);
     return_free_pages_if_due(blocks, env);
@@ -305,9 +305,9 @@ bool copy_on_write_wait_for_lock_page(const char *file)
     char copy[ENV_PATH_MAX];
     snprintf(copy, sizeof copy, "%s", file);
     const char *path = dirname(copy);
-    /* An overwrite in the lock file has just failed for lack of space, which happens only on a
-     * copy-on-write file system.  Create the ballast file: its existence tells the store, at every
-     * open, that the file system is copy-on-write. */
+    /* Overwriting the lock file has just failed for lack of space, so the file system must be
+     * copy-on-write.  Create BALLAST_FILE if it is missing.  Even an empty one tells later starts
+     * that the file system is copy-on-write. */
     int code = ballast_create(path);
     if (code != 0 && !lmdb_is_disk_full(code))
         return false;

@@ -5,8 +5,8 @@
  * nothing.  Instead, the store reserves space with a separate filler file, the *ballast*
  * (ballast.h).  When a write would not fit on the disk, the store first shortens the ballast.
  *
- * For example, a commit needs 4 MiB, and the disk has 1 MiB free.  The ballast shrinks by 3 MiB.
- * After the commit, it grows again as far as the disk allows.
+ * For example, a commit needs 4 MiB including a safety margin, and the disk has 1 MiB free.  The
+ * ballast shrinks by 3 MiB.  After the commit, it grows again as far as the disk allows.
  *
  * When LMDB reuses a free page, the file system writes it to new blocks.  So the old blocks of free
  * pages are of no use, and the store releases them by punching holes into the data file.

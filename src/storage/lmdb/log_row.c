@@ -275,8 +275,8 @@ static bool find(struct lmdb_txn *txn, MDB_dbi dbi, struct log_joiner *joiner, r
 /* Rewrites `row`, a stored batch of log entries, so that only the entries `first` to `last` remain.
  * Entries may be removed from the front or from the back, but not from both.
  *
- * All LMDB values of the log are numbered consecutively.  Returns the number that follows that of
- * the rewritten row's last value. */
+ * The log's LMDB values are numbered consecutively, so that a lost value is noticed.  Returns the
+ * number that follows the last value of the rewritten row. */
 static uint32_t trim_row(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, raft_index first,
                          raft_index last)
 {
@@ -293,11 +293,12 @@ static uint32_t trim_row(struct lmdb_txn *txn, MDB_dbi dbi, struct log_row row, 
     struct row_writer writer = { txn, dbi, last, .unreserved = HEADER_SIZE + row.records.size,
                                  .part_size = single_page_size(txn) };
     uint32_t new_parts = parts_left(&writer);
-    /* The log's LMDB values (parts) must stay numbered without gaps.  Suppose that the row shrinks
-     * from the parts 5-7 to two parts.  If the front of the log is dropped, they become 6-7, to
-     * adjoin the next row.  If the back is dropped, they become 5-6. */
     bool drops_front = last == row.last;
     uint32_t next_row_number = row.number + row.parts;
+    /* The log's LMDB values must stay numbered without gaps.  Suppose that this row shrinks from
+     * the three values 5, 6 and 7 to one value:
+     *   - If the front of the log is being dropped, the row at 8 remains, so use the number 7.
+     *   - If the back of the log is being dropped, the row at 4 remains, so use the number 5. */
     uint32_t first_number = drops_front ? next_row_number - new_parts : row.number;
     delete_rows(txn, dbi, row.last, row.last);
     put_field(&writer, first_number);

@@ -1,15 +1,16 @@
 /* log_row.h - how log entries are stored in the LMDB database `log`.
  *
- * A *row* is a batch of consecutive log entries.  Batching saves disk writes, and also space,
- * because LMDB rounds each large value up to whole pages.  A row has this layout, with sizes in
- * bytes:
+ * Consecutive log entries are stored together in one LMDB row.  That saves disk writes, and also
+ * space, because LMDB rounds each large value up to whole pages.  A row has this layout, with sizes
+ * in bytes:
  *
  *     sequence number (4)   entry count (4)   size (4), record   size (4), record   ...
  *
- * The sequence number counts the log's LMDB values, so that a lost value is noticed.
+ * A large row needs adjacent free pages.  If the file has none and cannot grow, the row is cut into
+ * several LMDB values of one page each, called *parts*.
  *
- * A row is normally one LMDB value.  But a large value needs adjacent free pages.  If the file has
- * none and cannot grow, the row is cut into several values of one page each, called *parts*. */
+ * The sequence number counts LMDB values, so that a lost value shows as a gap in the numbers.  If a
+ * row has the number 5 and is cut into three parts, the next row has the number 8. */
 #ifndef STORAGE_LMDB_LOG_ROW_H
 #define STORAGE_LMDB_LOG_ROW_H
 
@@ -33,22 +34,23 @@ enum {
 };
 
 struct log_row {
-    /* The sequence number of the first LMDB value that stores this batch of entries.  The log's
-     * values are numbered consecutively, modulo 2^32.  So the first and the last number tell how
-     * many values there must be, and a lost one is noticed without a scan. */
+    /* A row is stored as one or more LMDB values, and `number` is the sequence number of the first.
+     * All values of the log are numbered consecutively, modulo 2^32, so that a lost value is
+     * noticed without a scan: a log that runs from number 5 to number 9 must have five values. */
     uint32_t number;
-    uint32_t parts; /* How many LMDB values store this batch; normally 1. */
+    uint32_t parts; /* How many LMDB values store this row; normally 1. */
     /* The indexes of the first and the last entry in `records`.  log_row_take removes entries from
      * the front, and advances `first`.  Once all are removed, `first` is greater than `last`. */
     raft_index first, last;
     struct slice records; /* The encoded entries, each preceded by its size in 4 bytes. */
 };
 
-/* Builds an LMDB key of the log in `out`, and returns it.  The key has two big-endian fields:
+/* Builds an LMDB key of the log in `out`, and returns it.  A row of the log is a batch of entries,
+ * stored in one or more LMDB values called parts.  The key has two big-endian fields:
  *
- *     index (8 bytes)  The index of the last log entry in the row.
- *     part (2 bytes)   Numbers the LMDB values that make up the row, so that the last one is
- *                      LOG_PART_LAST (65,535).  A row of three values uses 65,533 to 65,535.
+ *     index (8 bytes)  The index of the last entry in the row.
+ *     part (2 bytes)   LOG_PART_LAST for the row's last part, LOG_PART_LAST - 1 for the part
+ *                      before it, and so on.
  *
  * To find the row that holds entry 7, seek the first key at or after log_key(7, 0). */
 struct slice log_key(raft_index index, unsigned part, unsigned char out[LOG_KEY_SIZE]);

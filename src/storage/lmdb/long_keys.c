@@ -20,8 +20,8 @@
  * repeats the whole key, so that readers get the key in one piece without a copy.
  *
  * A large value, even that of a short key, is stored in the database `parts` (parts.h), and the
- * key's row holds only an id.  The value is stored in the format of a leaf, so that its checksum
- * can be verified without looking up the key's row. */
+ * key's row only points to it.  The record in `parts` looks like a leaf: table number, key, value.
+ * The value's checksum covers all three, so the record can be verified without the key's row. */
 #include "long_keys.h"
 
 #include "../lmdb_internals/page_access.h"
@@ -460,9 +460,12 @@ static void ascend(struct table_cursor *cursor, struct position *at, bool backwa
         at->code = MDB_CORRUPTED;
 }
 
-/* The cursor has reached `row` by following ids from one segment of a long key to the next.
- * Returns true if those segments, joined together, equal `row->key`.  A checksum cannot replace
- * this check: a damaged id could lead to an intact row of another key. */
+/* Returns true if `row->key` is the key that the cursor is on.  A long key is stored as nested
+ * segments, like directories, and the cursor has descended one level for each segment.  So the keys
+ * are compared segment by segment.
+ *
+ * A checksum cannot replace this check.  `row` was fetched from the database `parts` by its id, and
+ * a damaged id could fetch the intact row of another key. */
 static bool key_matches_path(const struct table_cursor *cursor, const struct table_row *row)
 {
     for (size_t depth = 0; depth <= cursor->depth; depth++) {
@@ -495,13 +498,13 @@ static int open_leaf(struct table_cursor *cursor)
     return 0;
 }
 
-/* A long key is cut into segments, with one LMDB row for each.  Returns true if the row at `at` is
- * a link, which is the row of any segment but the last. */
+/* A long key is stored like a file path, with one LMDB row for each segment.  Returns true if the
+ * row at `at` is a link: like a directory, it leads to further segments and holds no user value. */
 static bool is_on_link(const struct table_cursor *cursor, const struct position *at)
 {
-    /* After the first segment, each LMDB key begins with the id of its parent. */
+    /* Below the tree's top level, a row's LMDB key begins with the id of its parent row. */
     size_t id_size = cursor->depth > 0 ? ID_SIZE : 0;
-    /* Only a link reaches LINK_SIZE: a full segment plus a marker byte. */
+    /* A link's LMDB key ends with a full segment and a marker byte.  All other keys are shorter. */
     return at->key.mv_size >= id_size + LINK_SIZE;
 }
 

@@ -98,9 +98,8 @@ void table_cursor_close(struct table_cursor *cursor);
  * call must be a seek. */
 int table_cursor_seek(struct table_cursor *cursor, struct slice key, bool backward);
 int table_cursor_step(struct table_cursor *cursor, bool backward);
-/* Reads a large value, which is stored in pieces in the database `parts`, and sets `cursor->stored`
- * to the joined pieces.  Call this if `cursor->stored` is only the id of such a value, which
- * parts_is_id tells. */
+/* Replaces `cursor->stored`, the id of a large value, with the value itself, which it joins from
+ * the pieces in the database `parts`.  Call this only if parts_is_id(cursor->stored) is true. */
 void table_cursor_join(struct table_cursor *cursor);
 /* Speeds up counting keys by moving the cursor to the last row of the current LMDB page.  The
  * cursor moves only if all of these conditions hold:

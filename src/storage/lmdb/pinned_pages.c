@@ -20,7 +20,7 @@
 struct readers {
     /* If not NULL, the search ignores the event loop's own read transactions in this
      * environment. */
-    MDB_env *env;
+    MDB_env *ignore_loop_in;
     size_t oldest; /* The id of the oldest read transaction found so far, or 0 if none was found. */
     /* Identifies the process that holds the transaction `oldest`.  The number comes from LMDB's
      * reader table, and need not be a pid (see reader_own_id). */
@@ -30,8 +30,8 @@ struct readers {
 static void note_reader(void *arg, const struct reader_slot *slot)
 {
     struct readers *readers = arg;
-    bool is_left_out = readers->env != NULL && slot->id == reader_own_id() &&
-                       loop_reader_owns(readers->env, slot->thread);
+    bool is_left_out = readers->ignore_loop_in != NULL && slot->id == reader_own_id() &&
+                       loop_reader_owns(readers->ignore_loop_in, slot->thread);
     if (!slot->is_reading || is_left_out)
         return;
     if (readers->oldest == 0 || slot->transaction < readers->oldest) {
@@ -47,9 +47,12 @@ size_t pinned_pages_oldest_read(MDB_env *env)
     return readers.oldest;
 }
 
-/* Sets `out->pinned_by` to the pid of the process whose read transaction keeps LMDB from reusing
- * free pages.  `id` identifies that process in LMDB's reader table.  The pid is 0 if the process
- * runs in another container. */
+/* Translates `id` to a pid, and stores the pid in `out->pinned_by`.  Stores 0 if the process runs
+ * in another container.
+ *
+ * `id` identifies the process whose read transaction keeps LMDB from reusing free pages.  It comes
+ * from LMDB's reader table, where Holdfast processes register under random ids, because pids are
+ * not unique across containers. */
 static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long id, uint64_t used,
                                  struct store_space *out)
 {
@@ -74,10 +77,9 @@ static void name_pinning_process(struct pinned_pages *pinned, MDB_env *env, long
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out)
 {
-    /* Find the oldest read transaction, apart from the event loop's own.  The loop's read ends
-     * within this iteration, so it does not count as pinning pages.  Setting `readers.env` tells
-     * note_reader to skip that read. */
-    struct readers readers = { .env = env };
+    /* Find the oldest read transaction.  Ignore the event loop's own transaction, which is too
+     * short-lived to keep LMDB from reusing pages. */
+    struct readers readers = { .ignore_loop_in = env };
     reader_table_visit(env, note_reader, &readers);
     if (readers.oldest != pinned->oldest) {
         pinned->oldest = readers.oldest;

@@ -33,8 +33,9 @@ struct pinned_pages {
  * the event loop's thread. */
 void pinned_pages_measure(struct pinned_pages *pinned, MDB_env *env, uint64_t used,
                           struct store_space *out);
-/* Returns the id of the oldest open read transaction, including those of the event loop.  Call only
- * on the store's writer thread. */
+/* Returns the id of the oldest open read transaction.  The event loop's transactions count too.
+ * Pages that were freed before the oldest one began may be overwritten or discarded.  Call only on
+ * the store's writer thread. */
 size_t pinned_pages_oldest_read(MDB_env *env);
 
 #endif

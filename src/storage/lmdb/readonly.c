@@ -276,8 +276,9 @@ static bool visit_entries(void *arg, MDB_val key, MDB_val value)
     if (err == ERR_NOT_FOUND)
         return true;
     if (err != OK) {
-        /* A batch of log entries is damaged.  Skip to the entry after the batch.  A batch may span
-         * several LMDB values, and each of them would report the damage again. */
+        /* A batch of log entries is damaged, and it may span several LMDB values.  Advance
+         * `visit->first` past the batch, so that its other values are skipped and the damage is
+         * reported only once. */
         visit->first = last + 1;
         return visit->fn(visit->arg, &entry);
     }

@@ -31,9 +31,10 @@ extern const char *const state_table_names[STATE_DATABASES];
  * rows `format` and `incarnation`.  The incarnation is the random id of the data directory, and
  * shows that the state belongs with this node's log. */
 void state_env_create(struct lmdb_txn *txn, const struct identity *identity, MDB_dbi *dbis);
-/* Opens the state in the directory `path`, and returns it in *out with one reference.  After a
- * recovery, the state's `meta` table has no cluster id.  If the id is missing, this function stores
- * `cluster` as the id. */
+/* Opens the state in the directory `path`, and returns it in *out with one reference.
+ *
+ * If the state's `meta` table has no cluster id, stores `cluster` as the id.  That happens after
+ * the operator has run `holdfast recover`. */
 MUST_CHECK enum err state_env_open(const char *path, uint64_t map_bytes, uint64_t cluster,
                                    struct state_env **out, char *message);
 struct state_env *state_env_ref(struct state_env *env);

@@ -164,7 +164,8 @@ static uint64_t build_flush(void *arg, struct lmdb_txn *txn, enum attempt attemp
     const MDB_dbi appended[] = { env->dbis[TABLE_REVISIONS], env->dbis[DATABASE_PARTS] };
     uint64_t lmdb_own_bytes = lmdb_txn_used_bytes(txn, NULL, 0);
     flush->revisions_bytes = lmdb_txn_used_bytes(txn, appended, 2) - lmdb_own_bytes;
-    /* LMDB frees the old copy of each page that it rewrites, so count the freed pages. */
+    /* LMDB frees the old copy of each page that it rewrites.  So the number of freed pages tells
+     * roughly how many pages were rewritten. */
     uint64_t rewritten = lmdb_private_count_freed(txn->txn) * lmdb_page_bytes(env->env);
     bool is_large_commit = flush->used + rewritten >= flush->used_before + LARGE_FLUSH_BYTES;
     /* Write a large commit to the disk a few pages at a time.  Flushing it all at once would delay
@@ -335,9 +336,8 @@ static enum err state_read_begin(struct state_store *store)
     return begin_reading(store);
 }
 
-/* Keeps `copy`, a heap copy of a large row, so that the reader's pointers into it stay valid.
- * Takes over the caller's reference.  state_release drops that reference, at the latest when the
- * store's `read_end` is called. */
+/* Keeps `copy`, a heap copy of a large row, alive until state_release or the end of the read
+ * transaction, because a get returns pointers into it.  Takes ownership of `copy`. */
 static void keep_copy(struct state_lmdb *state, struct blob *copy)
 {
     if (state->base.copies == state->copies_capacity) {
@@ -384,10 +384,10 @@ static void print_key(struct slice key, char *out, size_t size)
 }
 
 /* Verifies the checksum at the end of `stored`, and sets *value to the bytes before the checksum.
- * Also records how long the read waited for the disk.
+ * If `stored` had to be paged in from the disk, adds the waiting time to `waited_us`.
  *
- * `stored` points either into LMDB's map or into `copy`, a heap copy of a large row.  The disk wait
- * is looked up differently in the two cases.  `copy` may be NULL. */
+ * `stored` normally points into LMDB's map.  A large row is read into a heap buffer instead, and
+ * the caller passes that buffer as `copy`.  `copy` may be NULL. */
 static enum err load(struct state_lmdb *state, enum state_table table, struct slice key,
                      struct slice stored, const struct blob *copy, struct slice *value)
 {

@@ -23,8 +23,11 @@ struct state_env *state_lmdb_env(struct state_store *store);
  * borrows both `env` and the transaction. */
 struct state_store *state_lmdb_view_new(struct state_env *env);
 void state_lmdb_view_set(struct state_store *view, MDB_txn *txn);
-/* Opens the LMDB file of a state as a read-only state store.  The file must already have been
- * verified, and must not change while it is open.  Returns 0 or LMDB's error code. */
+/* Opens the LMDB data file `file` as a read-only state store.  Sets *used_bytes to the size of the
+ * pages in use.  Returns 0 or LMDB's error code.
+ *
+ * Call pages_check on the file first, because LMDB can crash on damaged pages.  The file must not
+ * change while it is open. */
 int state_lmdb_view_open(const char *file, struct state_store **out, uint64_t *used_bytes);
 
 #endif

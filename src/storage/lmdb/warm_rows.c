@@ -1,7 +1,8 @@
 /* warm_rows.c - remembers which rows were recently in the page cache.
  *
- * A get on the event loop should not wait for the disk, so it first asks the kernel whether its row
- * is cached.  For a row that is remembered here, the get skips that system call.
+ * A get on the event loop should not wait for the disk.  So if the state is too large for memory,
+ * the get first asks the kernel whether its row is cached.  For a row that is remembered here, the
+ * get skips that system call.
  *
  * Only a hash of each key is stored, so a collision can make a row seem cached.  The event loop
  * then merely waits for the disk once. */

@@ -45,8 +45,8 @@ int env_files_close_on_exec(MDB_env *env)
         return errno;
     DIR *all = opendir("/proc/self/fd");
     if (all == NULL)
-        /* Without /proc, the data file's other descriptor cannot be found, and child processes
-         * inherit it.  That leak is too minor to fail for. */
+        /* LMDB opens the data file twice.  Without /proc, the second descriptor cannot be found, so
+         * child processes will inherit it.  That is too minor to report as an error. */
         return 0;
     while (code == 0 && (entry = readdir(all)) != NULL) {
         /* Stat the entry in /proc, not the descriptor.  Another thread may be opening or closing

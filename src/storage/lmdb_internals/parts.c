@@ -1,17 +1,17 @@
 /* parts.c - stores a large record as several LMDB rows, called parts.  Most parts fill one overflow
  * page each.  The rest of the record is cut into small parts that share leaf pages.
  *
- * For example, with pages of 4 KiB, a record of 8,800 bytes may be stored as:
+ * A part's key is the record's id, followed by the number of bytes from this part to the record's
+ * end.  With pages of 4 KiB, record 7 with 8,800 bytes may be stored as:
  *
- *       key          value
- *       id, ~8800    4080 bytes, in an overflow page
- *       id, ~4720    4080 bytes, in another overflow page
- *       id, ~640      500 bytes, which fill up a partly used leaf page
- *       id, ~140      140 bytes, in a new leaf page
+ *       id   bytes left   value
+ *       7    8800         4080 bytes, in an overflow page
+ *       7    4720         4080 bytes, in another overflow page
+ *       7     640          500 bytes, which fill up a partly used leaf page
+ *       7     140          140 bytes, in a new leaf page
  *
- * The number in a key says how many bytes of the record are left.  So the first key gives the
- * record's size, and a missing part is noticed.  The number's bits are inverted (~), so that the
- * parts sort in the right order.
+ * So the first key gives the record's size, and a missing part is noticed.  "Bytes left" is stored
+ * with its bits inverted, so that the parts sort in the order shown.
  *
  * A new record gets the highest id, so its parts are appended to the database.  That saves space:
  * on an append, LMDB starts a new leaf page instead of splitting a full one in half. */
@@ -66,9 +66,10 @@ static size_t part_size(size_t page_size, size_t leaf_used, size_t remaining)
     /* The part goes into a leaf page.  It may take at most half of the page, counting its key and
      * header, or LMDB would move it to an overflow page. */
     size_t node_max = capacity / 2;
-    /* If the part is larger than the free space in the last leaf page, LMDB starts a new page, and
-     * that space is wasted.  So if the free space is unknown, write at most `waste_max` bytes. */
     bool is_free_space_unknown = leaf_used == 0;
+    /* If we do not know how full the last leaf page is, keep the part small.  A part that does not
+     * fit makes LMDB start a new page, and the space left in the old page is smaller than the part.
+     * So at most `waste_max` bytes are wasted. */
     if (is_free_space_unknown)
         node_max = waste_max;
     bool leaf_has_space = leaf_used + 2 * PART_OVERHEAD < capacity;

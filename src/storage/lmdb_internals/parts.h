@@ -17,10 +17,9 @@
 
 struct readahead;
 
-/* A large value is stored in the database `parts`.  In place of the value, the key's row then holds
- * an id of 7 bytes.  An ordinary value is always longer, because it ends with a checksum of at
- * least 8 bytes.  So the size alone tells an id from a value. */
-enum { PARTS_ID_SIZE = 7, PARTS_STRANDED_MAX = 3 };
+/* A key's row holds either the key's value, or the id of a record in the database `parts`.  The
+ * size tells which: an id has 7 bytes, and a value has at least the 8 bytes of its checksum. */
+enum { PARTS_ID_SIZE = 7 };
 
 static inline bool parts_is_id(struct slice value)
 {
@@ -28,16 +27,21 @@ static inline bool parts_is_id(struct slice value)
 }
 
 /* Stores a new record, and writes its id to `id`.  The record is the first `size` bytes of the
- * slices in `pieces`, joined together.  The function modifies those slices. */
+ * slices in the array `pieces`, joined together.  The array must supply at least that many bytes.
+ * The function advances the slices' `data` and `size` fields as it copies, but does not change the
+ * bytes. */
 void parts_write(struct lmdb_txn *txn, MDB_dbi dbi, struct slice *pieces, size_t size,
                  unsigned char id[PARTS_ID_SIZE]);
 void parts_delete(struct lmdb_txn *txn, MDB_dbi dbi, const void *id);
 
-/* Call this after deleting the record `id`.  Finds the records between `id` and the `id` of the
- * previous call in `txn`.  For example, after the deletes of 10 and 13, it finds 11 and 12.
+enum { PARTS_STRANDED_MAX = 3 };
+
+/* Call this after deleting each record that held a row of TABLE_REVISIONS, with that record's `id`.
+ * Finds the *stranded* records: those whose ids lie between `id` and the id from the previous call
+ * in `txn`.  Deleting 10 and then 13 strands 11 and 12.
  *
- * Such *stranded* records may keep an almost empty leaf page in use.  The caller can free that page
- * by moving them to the end of the database.
+ * Stranded records may keep an almost empty leaf page in use.  The caller can free that page by
+ * moving them to the end of the database.
  *
  * Stores their ids in `out`, and returns their number.  Returns 0 if they are too costly to move:
  * there are more than PARTS_STRANDED_MAX, or one of them uses an overflow page. */

@@ -28,7 +28,7 @@ struct readahead {
      * is the end of the pages that the kernel has been asked to read ahead. */
     uintptr_t at, requested;
     /* How many times in a row the reads have advanced to a nearby later page of the file.  A jump
-     * to a distant address resets the count to 0. */
+     * to a distant address resets the count to 0.  The count stops at SCAN_PAGES_MIN. */
     unsigned pages;
 };
 

@@ -28,9 +28,9 @@ enum {
     /* The space that we assume to be unused at the end of each page, because the next appended row
      * did not fit. */
     ASSUMED_GAP_BYTES = 240,
-    /* The most by which the `value_size` given to state_row_charge can exceed the real size.  It
-     * always includes two fields that a row of TABLE_REVISIONS may lack: a lease id, and a link to
-     * the key's previous change. */
+    /* The size of the two optional fields of a row in TABLE_REVISIONS: a lease id, and a link to
+     * the key's previous change.  Callers of state_row_charge count these bytes even if the row
+     * lacks the fields. */
     OPTIONAL_FIELDS_BYTES = 20,
 };
 
@@ -52,11 +52,13 @@ static uint64_t with_branches(uint64_t bytes, size_t key_size)
 static uint64_t append_charge(size_t key_size, size_t value_size)
 {
     uint64_t node = NODE_OVERHEAD + key_size + value_size;
-    /* A row can leave a gap almost as large as itself.  It pays alone for the part of that gap that
-     * exceeds ASSUMED_GAP_BYTES. */
+    /* If this row does not fit into the rest of the last page, that rest stays empty: a gap of
+     * almost `node` bytes at worst.  `filled_per_page` already allows for ASSUMED_GAP_BYTES of it,
+     * so add only the bytes beyond that. */
     uint64_t with_own_gap = node + saturating_sub(node, ASSUMED_GAP_BYTES);
-    /* All rows of a page share the cost of the first ASSUMED_GAP_BYTES of its gap. */
     uint64_t filled_per_page = USABLE_BYTES - ASSUMED_GAP_BYTES;
+    /* Only `filled_per_page` bytes of each page hold rows, so scale the size up by PAGE_BYTES /
+     * filled_per_page. */
     return with_branches(howmany(with_own_gap * PAGE_BYTES, filled_per_page), key_size);
 }
 
@@ -79,20 +81,21 @@ static uint64_t parts_charge(uint64_t size)
 {
     enum {
         PAGES_DIVISOR = 64, /* Page headers and keys add at most 1/64 to the record's size. */
-        /* The remainder is the part of the record that does not fill whole pages.  It is stored in
-         * small rows.  Their keys and the unused space in their pages add at most 1/5 to the
-         * remainder's size. */
+        /* The remainder is the end of the record that does not fill a whole page.  It is stored in
+         * small rows, whose overhead is at most 1/5 of the remainder. */
         REMAINDER_DIVISOR = 5,
         LAST_PART_BYTES = 32, /* The last row needs its key and header, however short it is. */
     };
-    uint64_t largest_remainder = MIN(size, PAGE_SIZE_MAX);
-    return size + size / PAGES_DIVISOR + largest_remainder / REMAINDER_DIVISOR + LAST_PART_BYTES;
+    /* The remainder depends on the page size, so assume the worst case. */
+    uint64_t remainder = MIN(size, PAGE_SIZE_MAX);
+    return size + size / PAGES_DIVISOR + remainder / REMAINDER_DIVISOR + LAST_PART_BYTES;
 }
 
-/* Returns the worst-case disk usage of one LMDB row.
+/* Returns the worst-case disk usage of one LMDB row.  `key_size` is the size of its LMDB key, which
+ * for a long key holds only the last segment (long_keys.h).
  *
- * A large value is moved out of its row into the database `parts`, together with a header and a
- * copy of the whole key.  `record_size` is the total size of those three. */
+ * If the row is too large, its value moves to a record in the database `parts`.  `record_size` is
+ * the size of such a record: a header, the key with all its segments, and the value. */
 static uint64_t lmdb_row_charge(bool is_appended, size_t key_size, size_t value_size,
                                 size_t record_size)
 {
@@ -102,8 +105,9 @@ static uint64_t lmdb_row_charge(bool is_appended, size_t key_size, size_t value_
         return row_charge(key_size, value_size);
 
     uint64_t if_in_parts = parts_charge(record_size) + row_charge(key_size, PARTS_ID_SIZE);
-    /* `row_size` counts optional fields that the row may lack.  Without them, the row may be small
-     * enough to be stored whole. */
+    /* `row_size` counts optional fields that the real row may lack.  Without them, the row may be
+     * small enough to be stored whole, instead of having its value moved to the database `parts`.
+     * So charge for the more expensive of the two cases. */
     bool may_be_whole = row_size <= STATE_WHOLE_ROW_MAX + OPTIONAL_FIELDS_BYTES;
     uint64_t if_whole = may_be_whole ? row_charge(key_size, STATE_WHOLE_ROW_MAX - key_size) : 0;
     return MAX(if_in_parts, if_whole);

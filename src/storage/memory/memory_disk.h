@@ -60,9 +60,10 @@ struct snapshot_memory;
 
 struct memory_disk {
     struct identity identity;
-    /* Tests set these flags.  While `held` is set, submitted jobs wait until the test writes them
-     * one by one.  While `full` is set, snapshots find no disk space. */
-    bool held, full;
+    /* A test sets this flag to keep submitted jobs queued.  The test then runs them one at a time,
+     * with log_memory_write_one and the like. */
+    bool held;
+    bool full; /* A test sets this flag to make snapshots find no disk space. */
     /* True if a test has marked the state as damaged.  Its tables are then empty until a snapshot
      * is installed. */
     bool damaged;

@@ -180,8 +180,8 @@ static enum err work(struct snapshot_memory *store, struct snapshot_job *job)
         return create_snapshot(store, job);
     case SNAPSHOT_READ:
         return read_chunk(store, job);
-    /* SNAPSHOT_SPOOL copies an outgoing snapshot to a temporary file.  The node submits this job
-     * only if the simulated disk was full when the snapshot was created, so report a full disk. */
+    /* SNAPSHOT_SPOOL moves an outgoing snapshot to a temporary file.  This store simulates only the
+     * case in which the disk has no space for that file. */
     case SNAPSHOT_SPOOL:
         return ERR_NO_SPACE;
     case SNAPSHOT_DROP:

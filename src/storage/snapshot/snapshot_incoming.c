@@ -2,9 +2,9 @@
  * new state file.
  *
  * A transfer can resume after a restart, although its byte offset is not recorded.  The restarted
- * process encodes the rows in the new file again, and the length of that encoding is the offset.
- * This works because the file is committed only at the end of a block, and equal rows always encode
- * to equal bytes.
+ * process reads back the rows that it has stored, and encodes them as the sender did.  The length
+ * of the result is the offset.  This works because each LMDB commit stores whole blocks, and equal
+ * rows always encode to equal bytes.
  *
  * The checksum of each block also depends on all earlier blocks.  So if the next block that arrives
  * has the expected checksum, the stored rows have survived the restart unchanged. */

@@ -47,8 +47,9 @@ struct snapshot_lmdb {
     struct state_store *state;
     struct writer *writer;
     atomic_bool closing; /* Setting this flag cancels the running job and all queued jobs. */
-    /* The number of queued jobs, plus 1 once the store is closing.  The slow check of the state
-     * (the scrub) stops when this is not 0. */
+    /* The number of queued jobs.  The long background check for damage (SNAPSHOT_SCRUB) gives up as
+     * soon as `n_queued` is nonzero, so that no job has to wait for it.  Closing the store adds 1,
+     * to stop that check too. */
     atomic_uint n_queued;
 
     /* Outgoing snapshots are numbered, and this is the number of the newest.  Only the snapshot
@@ -79,8 +80,8 @@ enum {
      * pauses. */
     WORK_MIN_US = 2000,
     PAUSE_TO_WORK_RATIO = 4,
-    /* The longest single pause.  It is short because the snapshot thread cannot send or receive a
-     * snapshot while it pauses. */
+    /* The longest single pause of the scrub.  The scrub runs on the snapshot thread, so a long
+     * pause would delay the sending and receiving of snapshots. */
     PAUSE_MAX_US = 200 * 1000,
     /* Once its pauses add up to this time, the scrub (the background check of the state) continues
      * at full speed. */

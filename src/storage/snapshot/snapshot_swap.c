@@ -72,10 +72,12 @@ static void log_set_aside(const char *path)
                       set_aside_folder(slot), path);
 }
 
-/* When a snapshot replaces a node's log and state, both may be saved for the operator
- * (set_aside.h).  If so, the old log entries are already in SETTING_ASIDE_DIRECTORY.  This function
- * moves the old state there too, and gives the folder its final name.  Returns true if it has
- * completed such a folder. */
+/* When a snapshot replaces the log and the state, the node may keep the old ones for the operator
+ * (set_aside.h).  This function does the last step.  The old log entries are already in
+ * SETTING_ASIDE_DIRECTORY, so it moves the old state there too, and gives the folder its final
+ * name.
+ *
+ * Returns true on success, and false if there was nothing to keep or a step failed. */
 static bool finish_setting_aside(int *code, const char *path)
 {
     static const char state[] = SETTING_ASIDE_DIRECTORY "/" STATE_DIRECTORY;
@@ -84,18 +86,18 @@ static bool finish_setting_aside(int *code, const char *path)
         return false;
     if (files_exist(path, OLD_STATE_DIRECTORY))
         files_move(code, path, OLD_STATE_DIRECTORY, state);
-    bool has_state = files_exist(path, state);
-    if (has_state) {
+    bool was_state_replaced = files_exist(path, state);
+    if (was_state_replaced) {
         files_sync(code, path, SETTING_ASIDE_DIRECTORY);
         files_move(code, path, SETTING_ASIDE_DIRECTORY, unused_set_aside_folder(path));
     } else {
-        /* The folder has saved log entries but no old state, so a crash must have prevented the
-         * snapshot's installation.  The node still has its log, so delete the saved entries. */
+        /* The node copied its log into SETTING_ASIDE_DIRECTORY, but crashed before it installed the
+         * snapshot.  The original log is still intact, so delete the copy. */
         files_remove_environment(code, path, SETTING_ASIDE_DIRECTORY "/log");
         files_remove_directory(code, path, SETTING_ASIDE_DIRECTORY);
     }
     files_sync(code, path, ".");
-    return has_state && *code == 0;
+    return was_state_replaced && *code == 0;
 }
 
 int swap_in(const char *path)

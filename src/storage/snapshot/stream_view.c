@@ -61,8 +61,8 @@ static bool advance_below(struct state_cursor *cursor, struct slice key, bool in
 {
     if (!advance(cursor))
         return false;
-    /* A backward seek (inclusive) to an empty key must find the last row, so accept every row.  A
-     * forward seek must find the first row, so accept none. */
+    /* With `inclusive`, an empty `key` counts as greater than all keys, which lets view_seek find
+     * the last row.  Without `inclusive`, it is less than all keys, as usual. */
     if (key.size == 0)
         return inclusive;
     int order = slice_compare(cursor->row.key, key);

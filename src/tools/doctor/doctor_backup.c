@@ -52,8 +52,8 @@ static void check_file(struct report *report, const char *path)
 
 /* ---- A folder */
 
-/* What check_transition needs to know about the previous readable backup, to report a gap between
- * that backup and the next.  Both fields are 0 if there is no previous backup. */
+/* Describes the previous readable backup in a folder.  Doctor compares it with the next backup, to
+ * find a period of time that neither covers.  Both fields are 0 if there is no previous backup. */
 struct coverage {
     uint64_t timeline; /* An id that changes when the cluster is rebuilt from scratch. */
     /* The time at which the previous backup's log entries end, or 0 if it has no entries. */
@@ -88,8 +88,9 @@ static void describe_chain(struct report *report, const char *name, const struct
                "%s and %s of entries cover %s to %s, revisions %" PRIu64 " to %" PRIu64, name,
                SIZE_TEXT(extent->bytes), TIME_TEXT(extent->begin_ms), TIME_TEXT(extent->end_ms),
                file->latest.revision, extent->latest.revision);
-    /* If the cluster was rebuilt from scratch after this backup, its revision numbers have been
-     * reused, and --at=REVISION would select the newer data.  Suggest a time in that case. */
+    /* A cluster that restarts without data gets a new `timeline` id, and its revision numbers start
+     * over.  --at=REVISION means a revision of the newest timeline.  So for a backup of an older
+     * timeline, suggest --at=TIME. */
     bool was_rebuilt = extent->end.timeline != newest_timeline;
     const char *at = was_rebuilt ? TIME_TEXT(extent->end_ms)
                                  : text_number(extent->latest.revision, revision).data;

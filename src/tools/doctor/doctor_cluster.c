@@ -409,13 +409,8 @@ static bool any_down(const struct observed_cluster *cluster)
     return false;
 }
 
-/* Doctor allows extra samples in two cases:
- *
- *   - A link between members looks broken.  The members may have just started, and a link counts as
- *     working only after they have exchanged two status reports.
- *   - The leader reports a member as down, and may have just been elected.  A new leader counts
- *     each member as down until that member has answered it.  Doctor cannot check that verdict
- *     for a member that it does not reach itself, such as a witness. */
+/* Returns true if doctor should query the nodes again, because `cluster` may show a transient
+ * state.  Each round of queries is one sample. */
 bool doctor_needs_another_sample(const struct observed_cluster *cluster,
                                  struct doctor_sampling *sampling)
 {
@@ -423,7 +418,13 @@ bool doctor_needs_another_sample(const struct observed_cluster *cluster,
     bool may_be_new_leader = term != 0 && term != sampling->previous_term;
     sampling->previous_term = term;
     sampling->n_samples++;
-    if (cluster->has_broken_link || (may_be_new_leader && any_down(cluster)))
+    /* A link between members counts as working only after they have exchanged two status reports.
+     * The members may have just started, so allow more samples than usual. */
+    if (cluster->has_broken_link)
+        return sampling->n_samples < EXTENDED_SAMPLES_MAX;
+    /* A new leader reports each member as down until that member has answered it.  Doctor relies on
+     * that report for members that it does not reach, such as a witness.  So wait longer too. */
+    if (may_be_new_leader && any_down(cluster))
         return sampling->n_samples < EXTENDED_SAMPLES_MAX;
     return !is_stable(cluster) && sampling->n_samples < SAMPLES_MAX;
 }

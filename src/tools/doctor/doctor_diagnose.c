@@ -191,17 +191,16 @@ static bool is_its_address(const struct observed_node *node, const struct observ
     return host != NULL && strcmp(host + strlen("://"), member->http_addr) == 0;
 }
 
-/* Returns true if `node` belongs to another cluster, and runs in place of the unreachable `member`.
- * That happens when a member is restarted with an empty directory.
- *
- * The node and the member match if they have the same HTTP address or the same id.  A member that
- * never ran has announced no HTTP address.  Its id still matches, because the id is a hash of the
- * Raft address. */
+/* Returns true if `node` belongs to another cluster, but runs at an address of the unreachable
+ * `member`.  That happens, for example, when a member is restarted with an empty directory. */
 static bool is_in_place_of(const struct observed_cluster *cluster, const struct observed_node *node,
                            const struct observed_member *member)
 {
-    return node->responds && !doctor_in_cluster(cluster, node) && !is_reachable(cluster, member) &&
-           (is_its_address(node, member) || strcmp(node->id, member->id) == 0);
+    if (!node->responds || doctor_in_cluster(cluster, node) || is_reachable(cluster, member))
+        return false;
+    /* The member's HTTP address may be unknown.  So also compare the ids, which are hashes of the
+     * Raft addresses. */
+    return is_its_address(node, member) || strcmp(node->id, member->id) == 0;
 }
 
 static const struct observed_node *find_replacement(const struct observed_cluster *cluster,
@@ -517,9 +516,11 @@ static void check_cluster_ids(struct report *report, const struct observed_clust
 static void report_bootstrap(struct report *report, const struct observed_cluster *cluster)
 {
     char advice[3 * ADDRESS_MAX + 500] = "check that all members can reach each other";
-    /* The address of the node that the others should join if some members cannot start.  It is the
-     * lowest address, so that this advice agrees with the advice in the nodes' logs. */
-    const char *first = NULL;
+    /* If some members cannot start, doctor advises the operator to form the cluster with one node,
+     * and to let the others join it.  `seed_addr` is that node's Raft address: the lowest among the
+     * reachable members that store data.  The nodes log the same advice, and also pick the lowest,
+     * so that both name the same node. */
+    const char *seed_addr = NULL;
     bool restored = false, missing = false, refused = false;
     for (uint32_t i = 0; i < cluster->n_members; i++) {
         const struct observed_member *member = &cluster->members[i];
@@ -529,8 +530,8 @@ static void report_bootstrap(struct report *report, const struct observed_cluste
         if (!is_reachable(cluster, member))
             missing = true;
         else if (!doctor_is_witness(member) &&
-                 (first == NULL || strcmp(member->raft_addr, first) < 0))
-            first = member->raft_addr;
+                 (seed_addr == NULL || strcmp(member->raft_addr, seed_addr) < 0))
+            seed_addr = member->raft_addr;
     }
     char recover[96];
     snprintf(recover, sizeof recover,
@@ -539,13 +540,13 @@ static void report_bootstrap(struct report *report, const struct observed_cluste
         strcpy(advice,
                "some run in another cluster; if it has a leader, each waiting node's log has "
                "the command to join it");
-    else if (missing && first != NULL)
+    else if (missing && seed_addr != NULL)
         snprintf(advice, sizeof advice,
                  "start the missing members; if they have never run and cannot start now, stop the "
                  "nodes; on %s %sstart with `--peers=%s`; on the others, now or later, %sstart "
                  "with `--join=%s` instead of --peers; each node's log has its whole command",
-                 first, restored ? recover : "", first,
-                 restored ? "move the data directory aside and " : "", first);
+                 seed_addr, restored ? recover : "", seed_addr,
+                 restored ? "move the data directory aside and " : "", seed_addr);
     problem(report, "leader", advice,
             "no leader yet: a new cluster forms once all of its initial members have started");
 }

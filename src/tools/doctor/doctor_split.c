@@ -15,8 +15,7 @@
 #include <string.h>
 
 /* Returns the first node that belongs to cluster `id` and can serve clients, or NULL if there is
- * none.  A node is fenced, and serves no clients, once a newer cluster has replaced cluster
- * `id`. */
+ * none. */
 static const struct observed_node *find_serving(const struct observed_cluster *all, const char *id)
 {
     for (uint32_t i = 0; i < all->n_nodes; i++) {

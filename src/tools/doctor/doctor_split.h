@@ -6,12 +6,15 @@
 #include "doctor_report.h"
 #include "observed_cluster.h"
 
-/* `foreign` is a responding node outside `cluster`.  If the cluster of `foreign` also serves
- * clients, reports the two clusters as a split, and returns true.
+/* Checks for a split: two clusters that both serve clients.  If there is one, reports it and
+ * returns true.
  *
- * If a recovery or restore has made a newer copy of the cluster of `foreign`, pass a node of that
- * copy as `successor`; otherwise pass NULL.  The report then names the copy, in place of `cluster`,
- * as the other side of the split. */
+ * `cluster` is the cluster that doctor is examining.  `foreign` is a responding node that belongs
+ * to another cluster.  Normally the function checks these two clusters, and `successor` is NULL.
+ *
+ * If doctor has found a cluster that was recovered or restored from the foreign one, pass one of
+ * its nodes as `successor`.  The split is then between `foreign` and `successor`, whether or not
+ * `successor` is in `cluster`. */
 bool doctor_check_split(struct report *report, const struct observed_cluster *cluster,
                         const struct observed_node *foreign, const struct observed_node *successor);
 

@@ -45,6 +45,12 @@ static bool has_more_data(const struct survivor *a, const struct survivor *b)
     return doctor_is_better_to_recover(a->last, a->raft_addr, b->last, b->raft_addr);
 }
 
+static bool are_all_survivors_witnesses(const struct situation *situation)
+{
+    /* has_more_data ranks witnesses last, so `best` is a witness only if every survivor is. */
+    return situation->best->witness;
+}
+
 static struct situation assess(const struct observed_cluster *cluster)
 {
     struct situation found = { 0 };
@@ -197,7 +203,7 @@ static void report_leftover(struct report *report, const struct survivor *surviv
             survivor->witness ? "witness" : "node", survivor->raft_addr, survivor->rival_addr);
 }
 
-static bool sees_survivor_with_data(const struct observed_cluster *cluster)
+static bool is_talking_to_data_survivor(const struct observed_cluster *cluster)
 {
     for (uint32_t i = 0; i < cluster->n_nodes; i++)
         if (cluster->nodes[i].is_survivor && !cluster->nodes[i].witness)
@@ -206,8 +212,11 @@ static bool sees_survivor_with_data(const struct observed_cluster *cluster)
 }
 
 /* Looks for a witness that still has its old data directory, although all other members were just
- * restored from a backup.  Returns true, and fills *out, if there is one.  Such a witness does not
- * always notice the restore itself. */
+ * restored from a backup.  Returns true, and fills *out, if there is one.
+ *
+ * Normally a node detects such a restore itself: the ids of the other members' data directories
+ * differ from those in its log.  But a witness that stopped before those ids reached its log has
+ * nothing to compare. */
 static bool find_unaware_witness(const struct observed_cluster *cluster, struct survivor *out)
 {
     *out = (struct survivor){ 0 };
@@ -233,18 +242,19 @@ static bool find_unaware_witness(const struct observed_cluster *cluster, struct 
     return out->witness && out->rival_addr[0] != '\0';
 }
 
-/* Diagnoses a restore that is half done: some members were restored from a backup, the others (the
- * survivors) still have their old data directories, and neither group has a leader.  Returns true
- * if the findings explain everything, and false if each member must still be checked. */
+/* Reports a half-done restore: the operator has restored a backup on some members, but the others
+ * (the survivors) still have their old data directories.  The advice is to replace those too.
+ *
+ * Returns true if the caller should skip its checks of each member.  That is the case if all
+ * survivors are witnesses. */
 static bool check_partial_restore(struct report *report, const struct observed_cluster *cluster,
                                   const struct situation *situation)
 {
-    if (sees_survivor_with_data(cluster))
-        return false;
+    if (is_talking_to_data_survivor(cluster))
+        return false; /* doctor_diagnose then goes on to check the leader and each member. */
     for (uint32_t i = 0; i < cluster->n_survivors; i++)
         report_leftover(report, &cluster->survivors[i]);
-    bool are_all_survivors_witnesses = situation->best->witness;
-    return are_all_survivors_witnesses;
+    return are_all_survivors_witnesses(situation);
 }
 
 bool doctor_check_survivors(struct report *report, const struct observed_cluster *cluster)
@@ -263,11 +273,13 @@ bool doctor_check_survivors(struct report *report, const struct observed_cluster
         return false;
     }
     if (situation.rival_has_leader) {
-        if (situation.best->witness)
+        if (are_all_survivors_witnesses(&situation))
             report_displaced_witness(report, &situation);
         else
             report_displaced_data(report, &situation);
         return true;
     }
+    /* Members of the old and of the new cluster are running, and neither cluster has a leader.  A
+     * restore that was run on only some members leads to this state, so assume that cause. */
     return check_partial_restore(report, cluster, &situation);
 }

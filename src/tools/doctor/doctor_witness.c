@@ -4,7 +4,7 @@
  *   - A node is down, and the witness acknowledges writes in its place.  Those writes are
  *     stored on fewer disks than usual.
  *   - The witness refuses to vote for a node that has missed those writes.
- *   - The witness adds no safety to the cluster. */
+ *   - The number of voters with data is odd, so that the witness adds no safety. */
 #include "doctor_witness.h"
 
 #include "doctor_recovery.h"

@@ -101,8 +101,8 @@ struct observed_node {
     struct observed_link unreachable[MEMBERS_MAX];
     uint32_t n_narrow;
     struct narrow_link narrow[MEMBERS_MAX];
-    /* For each overload limit that has refused a client in the last ten minutes: the total number
-     * of its refusals since the node started.  The elements for all other limits are 0. */
+    /* How often each overload limit has refused a client since the node started.  The count is
+     * reported as 0 if the limit's last refusal was more than ten minutes ago. */
     uint64_t turned_away[OVERLOAD_COUNT];
     /* The size of the node's files, and the part of that size that consists of free pages. */
     uint64_t file_bytes, unused_bytes;
@@ -125,12 +125,13 @@ struct observed_node {
 
     bool witness; /* True if the node is a voter that stores no data. */
     /* How long the witness has been acknowledging writes in place of a missing node, which leaves
-     * those writes with fewer copies.  Both 0 and UINT64_MAX mean that it is not doing so. */
+     * those writes with fewer copies.  0 or UINT64_MAX (null in the node's JSON) if the witness is
+     * not doing so. */
     uint64_t fewer_copies_ms;
     /* The names of the members that are able to be the leader now, including the current leader. */
     char can_lead[256];
     /* Normally "".  If the witness refuses to vote for this node because the node lacks a log
-     * entry, these are the names of the unavailable voters that may have that entry. */
+     * entry, `waits_for` names the unavailable voters that may have the entry. */
     char waits_for[128];
 
     /* `fetching` is true while the node fetches a snapshot, and `receiving` while a large message

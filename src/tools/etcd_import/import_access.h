@@ -17,8 +17,8 @@ struct move {
     bool has_checked_members, has_added_users;
 };
 
-/* Finds out whether the server requires users or client certificates, and retries while the server
- * is unavailable. */
+/* Finds out whether clients of `etcd` must log in, and whether they need a TLS certificate.
+ * Retries while `etcd` is unavailable. */
 int import_read_protection(struct etcd *etcd, struct protection *out);
 /* Checks that the destination's access control is at least as strict as the source's, and that the
  * users and roles can be copied.  Changes neither the source nor the destination. */

@@ -21,9 +21,9 @@
 /* One transaction must stay within etcd's default --max-txn-ops and --max-request-bytes. */
 enum { TXN_OPS = 128, TXN_BYTES = 1024 * 1024 };
 
-/* The copy is refused while etcd's revision is lower than the Holdfast cluster's.  The error
- * message tells the user to raise etcd's revision to Holdfast's plus this margin.  The margin keeps
- * etcd ahead even if Holdfast accepts more writes before the user tries again. */
+/* Before data is copied from Holdfast back to etcd, the operator must raise etcd's revision to at
+ * least Holdfast's.  The tool suggests a revision that is higher by this margin, because Holdfast
+ * may accept more writes in the meantime. */
 enum { REVISION_MARGIN = 1000 * 1000 };
 
 struct way_back {

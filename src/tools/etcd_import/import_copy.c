@@ -51,10 +51,13 @@ struct copy {
     struct target *target;
     struct move *move;
     uint64_t position; /* The watch has delivered all changes up to this revision. */
-    /* Changes up to this etcd revision are sent with IMPORT_LOAD, which keeps no history.  Later
-     * changes are sent with IMPORT_APPEND.  The value is UINT64_MAX while etcd's existing keys are
-     * being read, and then becomes the revision at which the last page of keys was read. */
-    uint64_t load_end;
+    /* Changes up to this etcd revision are sent to Holdfast with IMPORT_LOAD, which keeps no
+     * history.  Later changes are sent with IMPORT_APPEND.  The value is:
+     *   - UINT64_MAX while etcd's existing keys are being read.
+     *   - Then the revision at which the last page of those keys was read.
+     *   - Later the most recent revision, if any, that was too large for one IMPORT_APPEND
+     *     request. */
+    uint64_t bulk_load_until;
     uint64_t load_revision; /* The highest revision of any change queued for IMPORT_LOAD. */
     /* Collects the changes or leases for the next request to the Holdfast cluster. */
     struct batch batch;
@@ -99,7 +102,7 @@ static int load(struct copy *copy, const struct kv_item *change)
 
 static int end_loading(struct copy *copy)
 {
-    copy->load_revision = copy->load_end;
+    copy->load_revision = copy->bulk_load_until;
     return send_batch(copy, IMPORT_LOAD);
 }
 
@@ -119,8 +122,8 @@ static int end_revision(struct copy *copy)
     int status = COMMAND_OK;
     copy->in_revision = false;
     copy->position++;
-    if (copy->position <= copy->load_end)
-        return copy->position == copy->load_end ? end_loading(copy) : COMMAND_OK;
+    if (copy->position <= copy->bulk_load_until)
+        return copy->position == copy->bulk_load_until ? end_loading(copy) : COMMAND_OK;
     /* IMPORT_APPEND accepts only whole revisions.  If this revision's changes (`copy->partial`) do
      * not all fit into the batch, send the batch first. */
     if (!batch_has_space(&copy->batch, copy->partial.n, copy->partial.items.size))
@@ -139,8 +142,8 @@ static int switch_to_loading(struct copy *copy, uint64_t revision)
     if (status != COMMAND_OK)
         return status;
     move_partial_to_batch(copy);
-    /* Changes up to the revision `load_end` are sent with IMPORT_LOAD. */
-    copy->load_end = copy->load_revision = revision;
+    copy->load_revision = revision;
+    copy->bulk_load_until = revision;
     return COMMAND_OK;
 }
 
@@ -149,13 +152,13 @@ static int add_change(struct copy *copy, const struct kv_item *change)
 {
     size_t size = KV_ITEM_OVERHEAD + change->key.size + change->value.size;
     bool is_revision_too_large =
-        change->revision > copy->load_end && !batch_has_space(&copy->partial, 1, size);
+        change->revision > copy->bulk_load_until && !batch_has_space(&copy->partial, 1, size);
     if (is_revision_too_large) {
         int status = switch_to_loading(copy, change->revision);
         if (status != COMMAND_OK)
             return status;
     }
-    if (change->revision <= copy->load_end)
+    if (change->revision <= copy->bulk_load_until)
         return load(copy, change);
     kv_page_add(&copy->partial.items, change);
     copy->partial.n++;
@@ -227,9 +230,12 @@ static int catch_up(struct copy *copy)
     if (!etcd_revision(copy->etcd, &revision))
         return import_fail_etcd(copy->etcd);
     int status = read_changes(copy, revision);
-    /* The revisions up to `load_end` are sent in pieces, so do not stop before that revision. */
-    while (status == COMMAND_OK && copy->position < copy->load_end)
-        status = read_changes(copy, copy->load_end);
+    /* Up to the revision `bulk_load_until`, a request may end in the middle of a revision.  So
+     * Holdfast's copy is consistent only once it has reached `bulk_load_until`.  Loop, because
+     * read_changes raises `bulk_load_until` if one revision has too many changes for one
+     * request. */
+    while (status == COMMAND_OK && copy->position < copy->bulk_load_until)
+        status = read_changes(copy, copy->bulk_load_until);
     /* Send the queued changes.  Do so even if there are none, because Holdfast's response shows
      * whether another etcd-import process has taken over the import. */
     return status == COMMAND_OK ? send_batch(copy, IMPORT_APPEND) : status;
@@ -250,8 +256,8 @@ static int load_page(struct copy *copy, struct etcd_scan *scan)
     }
     import_show_progress("copied", scan);
     if (scan->ended)
-        copy->load_end = revision;
-    if (status == COMMAND_OK && copy->position == copy->load_end)
+        copy->bulk_load_until = revision;
+    if (status == COMMAND_OK && copy->position == copy->bulk_load_until)
         return end_loading(copy);
     return status == COMMAND_OK ? read_changes(copy, revision) : status;
 }
@@ -263,7 +269,7 @@ static int load_all(struct copy *copy)
     if (status != COMMAND_OK)
         return status;
     copy->batch.items.size = copy->batch.n = 0;
-    copy->load_end = UINT64_MAX;
+    copy->bulk_load_until = UINT64_MAX;
     if (!etcd_revision(copy->etcd, &copy->position))
         return import_fail_etcd(copy->etcd);
     open_watch(copy); /* If this fails, read_changes notices it and retries. */
@@ -272,7 +278,7 @@ static int load_all(struct copy *copy)
     etcd_scan_clear(&scan);
     if (status == COMMAND_OK)
         printf("copied %s (%s) at revision %" PRIu64 "\n", COUNTED(scan.keys, "key"),
-               SIZE_TEXT(scan.bytes), copy->load_end);
+               SIZE_TEXT(scan.bytes), copy->bulk_load_until);
     return status;
 }
 
@@ -385,7 +391,7 @@ static int run_once(struct copy *copy, bool resumes, bool follows)
 {
     int status = COMMAND_OK;
     if (resumes) {
-        copy->position = copy->load_end = copy->target->revision;
+        copy->position = copy->bulk_load_until = copy->target->revision;
         printf("continuing the copy from revision %" PRIu64 "\n", copy->position);
         open_watch(copy); /* If this fails, read_changes notices it and retries. */
     } else {

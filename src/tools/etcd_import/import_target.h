@@ -17,9 +17,9 @@
 struct target {
     struct holdfast *db;
     uint32_t timeout_ms;
-    /* A random id that identifies this run of etcd-import to the Holdfast cluster.  It is set once
-     * the cluster may have applied IMPORT_BEGIN, and is 0 again after IMPORT_FINISH has
-     * succeeded. */
+    /* A random id that identifies this run of etcd-import to the Holdfast cluster, or 0 if no
+     * import is in progress.  If the outcome of IMPORT_BEGIN is unknown, the import counts as in
+     * progress. */
     uint64_t session;
     /* The remaining fields come from the cluster's response to the most recent step of the
      * import. */
@@ -30,9 +30,10 @@ struct target {
     bool is_exact;
 };
 
-/* Begins an import from the etcd cluster with the id `source`, whose current revision is
- * `revision`.  If an earlier import is unfinished, this one takes it over.  Pass 0 for `revision`
- * to only take over an unfinished import, and never start a new one. */
+/* Begins an import, or takes over an earlier import that is unfinished.  `source` is the id of the
+ * etcd cluster, and `revision` is etcd's current revision.
+ *
+ * If `revision` is 0, the call can take over an unfinished import, but does not begin a new one. */
 int target_begin(struct target *target, uint64_t source, uint64_t revision);
 /* Sends one step of the import that target_begin has started, and stores the cluster's response in
  * `target`.  enum import_action says what `revision` and `items` mean for each action. */

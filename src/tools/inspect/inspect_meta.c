@@ -1,5 +1,5 @@
-/* inspect_meta.c - `holdfast inspect meta` prints, for both the log and the state, the rows of the
- * `meta` table, the number of entries and the size of the file. */
+/* inspect_meta.c - `holdfast inspect meta` prints the `meta` table and the file size of both the
+ * log and the state.  It also prints the number of log entries, keys and members. */
 #include <holdfast/command_line.h>
 #include <holdfast/err.h>
 #include <holdfast/json.h>

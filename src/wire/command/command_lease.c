@@ -1,16 +1,15 @@
-/* command_lease.c - encodes and decodes the log commands that manage leases.
+/* command_lease.c - encodes and decodes the log commands that manage leases (command_lease.h).
  *
- * Each command consists of a type byte, a flag byte, six zero bytes and some 64-bit numbers.
- * command_lease.h explains the commands and their fields.
+ * Each command consists of a type byte, a flag byte, six zero bytes and some 64-bit numbers:
  *
- *       type                 flag       numbers
- *       COMMAND_SET_LEASE    single     id, ttl_ms, owner, granted
- *       COMMAND_END_LEASE    if_unused  id, granted
- *       COMMAND_KEEP_LEASE   readonly   id
- *       COMMAND_RENEW_LEASE  0          id
+ *       type                 numbers                      meaning of the flag
+ *       COMMAND_SET_LEASE    id, ttl_ms, owner, granted   no further keys may be attached
+ *       COMMAND_END_LEASE    id, granted                  fail if a key is attached
+ *       COMMAND_KEEP_LEASE   id                           only ask for the remaining time
+ *       COMMAND_RENEW_LEASE  id                           none (always 0)
  *
  * `granted` is the log index at which the lease was granted.  COMMAND_END_LEASE ends the lease only
- * if that index matches, or if the command has 0 there. */
+ * if that index matches.  A `granted` of 0 matches any index. */
 #include <holdfast/command_lease.h>
 
 #include "../cursor.h"

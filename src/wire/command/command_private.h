@@ -86,8 +86,10 @@ enum err command_decode_lease(struct slice bytes, struct command *out);
 /* ---- The cluster version that a command needs (version_table.c) */
 
 /* Returns the lowest cluster version that has every feature that the command uses, or UINT16_MAX if
- * no version has them all.  `type` is the command's type as it was encoded.  It can differ from
- * `command->type`, because decoding turns COMMAND_NEXT into COMMAND_PROGRAM. */
+ * no version has them all.
+ *
+ * `type` is the type byte of the encoded command.  It differs from `command->type` only for
+ * COMMAND_NEXT, a type for upgrade tests, which decodes as COMMAND_PROGRAM. */
 uint16_t version_of_command(enum command_type type, const struct command *command);
 
 #endif

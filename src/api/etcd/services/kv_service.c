@@ -61,9 +61,8 @@ struct streaming {
  * `range->items`, inside a RangeResponse. */
 struct chunk {
     const struct range_read *range;
-    /* The field of RangeStreamResponse that contains `response`.  If it is NULL, encode_chunk
-     * writes `response` alone, without the field's tag and length.  That is how `size` is
-     * measured. */
+    /* The field of the enclosing protobuf message that contains `response`.  encode_chunk begins
+     * with that field's tag and length.  NULL while `size` is being computed. */
     const ProtobufCFieldDescriptor *field;
     /* The RangeResponse without its keys.  The keys are encoded directly from the current page of
      * `range`. */
@@ -97,6 +96,9 @@ static void send_page(struct call *call)
         chunk.response.count = (int64_t)range->count;
         chunk.response.more = range->more;
     }
+    /* `chunk.size` must cover only the RangeResponse, without the protobuf tag and length that
+     * precede it.  encode_chunk omits those while `chunk.field` is NULL, so set the field
+     * afterwards. */
     chunk.size = encoded_size(encode_chunk, &chunk);
     chunk.field = &etcd__range_stream_response__descriptor.fields[0];
     if (!stream_fits(call, (size_t)chunk.size)) {
@@ -191,7 +193,9 @@ void etcd_delete(struct call *call)
 }
 
 /* Delays the response to Compact until this node has applied the compaction.  Otherwise the
- * client's next serializable read could still see the compacted revisions. */
+ * client's next serializable read could still see the compacted revisions.  After other writes,
+ * such a read waits for the revision that the write created, but a compaction creates no
+ * revision. */
 static void on_compacted(struct call *call)
 {
     const Etcd__CompactRequest *request = call->rpc->request;

@@ -2,9 +2,10 @@
  * the client that has won an election of the Election service, and not the Raft leader.
  *
  * Both services work alike.  Each candidate writes the key NAME/LEASE, and the candidate with the
- * oldest key holds the lock or leads.  etcd's client library implements its own locks with the same
- * keys, so a lock held through that library also blocks this service, and vice versa.  lock_queue.c
- * does the waiting. */
+ * oldest key holds the lock or leads.  lock_queue.c does the waiting.
+ *
+ * etcd's client library can also take a lock by writing such a key itself.  Those clients join the
+ * same queue as the clients of these two services. */
 #include "../../call.h"
 #include "../../lock_queue.h"
 #include "../../respond.h"

@@ -343,12 +343,12 @@ static void send_piece(struct call *stream, struct piece piece, struct event_bat
         batch->message_size = 0;
 }
 
-/* Sends the watch events in `changes` to the client, as all or part of one response.  `batch`
- * must hold the number and the size of that response's unsent events (events_measure), and is
- * reduced by what is sent.
+/* Sends the watch events in `changes` to the client, as all or part of one response.
+ * events_measure must already have counted all events of that response in `batch`.
  *
- * If batch->n is still above 0 afterwards, call again with the next page of changes, and send
- * nothing else on the stream in between. */
+ * batch->n and batch->bytes say how much of the response is still unsent, and this function counts
+ * them down.  If batch->n is still above 0 afterwards, call again with the next page of changes,
+ * and send nothing else on the stream in between. */
 static void events_send(struct call *stream, const struct event_format *format,
                         struct change_page *changes, struct event_batch *batch)
 {
@@ -482,10 +482,14 @@ static void read_changes(struct watcher *watcher)
     struct call *call = watcher->call;
     bool blocks_stream = watching->exclusive_sender == watcher;
     bool delays_progress_response = watcher->next_revision <= watching->progress_revision;
-    /* A read normally waits until a key changes, which may take forever.  It must return at once
-     * if other watchers or a progress response are waiting for this watcher.  So must a read
-     * that only fetches dropped changes again. */
-    watcher->cursor.no_wait = watcher->is_rereading || blocks_stream || delays_progress_response;
+    /* call_watch normally waits until a key changes, which may take forever.  Do not wait if
+     * other watchers are waiting for this one, or if the client is waiting for a report on how
+     * far its watchers have got (a progress response). */
+    bool holds_up_others = blocks_stream || delays_progress_response;
+    /* A rereading watcher fetches changes that it had to discard while the client was slow.  It
+     * must not wait either: it occupies one of only REREADING_MAX slots, which other watchers
+     * may need. */
+    watcher->cursor.no_wait = holds_up_others || watcher->is_rereading;
     watcher->read_from = watcher->cursor.next;
     atomic_store_explicit(&call->op.cancelled, false, memory_order_relaxed);
     call->parameters.timeout_ms =
@@ -635,9 +639,9 @@ static void on_read_failed(struct watcher *watcher, enum err err)
          * the client retry.  The resumed watch then runs into `err` again, and reports it. */
         rpc_fail(watcher->stream, ETCD_VIEW_CHANGED);
     } else {
-        /* The error cancels this watcher, but the client cannot be told while another watcher's
-         * message is partly sent.  So repeat the read later.  It will fail again, and the watcher
-         * is cancelled then. */
+        /* The client must be told that this watcher has failed, but another watcher's message is
+         * only partly sent.  So repeat the read once the stream is free.  The read will fail again,
+         * and the error is reported then. */
         watcher->cursor.next = watcher->read_from;
         end_rereading(watcher);
         move_to_list(watcher, &watching->stalled);
@@ -828,8 +832,9 @@ static void begin_progress(struct call *call)
             continue;
         watching->n_lagging++;
         /* The progress response must wait until this watcher has reached `revision`.  But the
-         * watcher's read may be waiting for a change that never comes, so cancel the read.  A
-         * cancelled read succeeds, and advances the watcher to the latest revision. */
+         * watcher may be in a long poll (OP_WATCH) for a change that never comes.  Setting
+         * `cancelled` ends the poll without an error, and advances the watcher to the latest
+         * revision. */
         atomic_store_explicit(&watcher->call->op.cancelled, true, memory_order_relaxed);
     }
     if (watching->n_lagging > 0)

@@ -305,6 +305,16 @@ static raft_id find_former_self(const struct node_cluster *cluster, const struct
     return 0;
 }
 
+/* Call this when a joining node's --replace=X has failed because there is no member X.  If the
+ * joining node's own `name` belongs to a member, the operator may have meant that member, so
+ * `problem` gets an error that names it.  Otherwise `problem` stays as it is. */
+static void suggest_member_to_replace(const struct node_cluster *cluster, struct slice name,
+                                      const struct member_change *change, struct problem *problem)
+{
+    /* Ignore the return value.  The call is made only for the error that it writes to `problem`. */
+    name_is_free(cluster, name, change, problem);
+}
+
 static bool read_add(const struct node_cluster *cluster, const struct json_value *values,
                      struct member_change *change, struct problem *problem)
 {
@@ -332,11 +342,8 @@ static bool read_add(const struct node_cluster *cluster, const struct json_value
                                            .joiner_addr = change->raft_addr };
     if (values[BODY_REPLACE].present && !member_lookup(cluster, &replaced, &change->id, problem) &&
         !find_unnamed_self(cluster, values, change)) {
-        /* The joining node's --replace flag names no current member.  If a member has the joining
-         * node's name, that member is probably the one to replace.  name_is_free then overwrites
-         * `problem` with a more helpful error, which suggests --replace=<that member's id>. */
         if (values[BODY_NAME].present && problem->err == ERR_NO_MEMBER)
-            name_is_free(cluster, values[BODY_NAME].text, change, problem);
+            suggest_member_to_replace(cluster, values[BODY_NAME].text, change, problem);
         return false;
     }
     return !values[BODY_NAME].present ||
@@ -363,15 +370,15 @@ static bool is_compatible(const struct call *call, const struct json_value *valu
     return true;
 }
 
-/* Returns the raft address of the node that sent this join request.  The request's TLS certificate
- * must name the host of that address. */
+/* Returns the raft address of the node that sent this join request. */
 static const char *sender_raft_addr(const struct call *call, const struct member_change *change)
 {
     const char *own_addr = call->worker->api->identity.raft_addr;
     const char *header = http_request_header(call->http, RAFT_ADDR_HEADER);
-    /* If a firewall keeps the joining node from connecting to us, we fetch its request and send it
-     * to our own raft port (src/server/bootstrap/question.h).  The request then arrives with our
-     * own certificate.  We checked the joining node's certificate during the fetch. */
+    /* If a firewall keeps the joining node from connecting to us, we connect to it, check its
+     * certificate, and download its join request (src/server/bootstrap/question.h).  We then
+     * submit the request to ourselves.  In that case we are the sender, so return our own
+     * address. */
     bool is_from_self = header != NULL && strcmp(header, own_addr) == 0;
     return is_from_self ? own_addr : change->raft_addr;
 }

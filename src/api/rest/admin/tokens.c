@@ -94,6 +94,15 @@ static void on_created(struct call *call)
     call_reply_object(call, 201, &out);
 }
 
+/* Returns the time from which a new token's lifetime is counted: the wall clock, or the time stamp
+ * of the last applied log entry if that is later. */
+static uint64_t token_clock_ms(struct call *call)
+{
+    /* `clock_ms` is the later of those two times, as of when the node's status was copied.  The
+     * copy goes stale while the node is idle, so the current wall clock may be later still. */
+    return max_u64(call_node_status(call)->clock_ms, call_wall_ms(call));
+}
+
 void tokens_post(struct call *call)
 {
     struct auth_token token;
@@ -107,10 +116,8 @@ void tokens_post(struct call *call)
         token_make(&token, secret);
         if (token.certificate)
             memset(token.digest, 0, sizeof token.digest);
-        /* The clock in an HTTP thread's cached status stands still while the node is idle. */
         if (ttl_ms > 0)
-            token.expires_ms =
-                max_u64(call_node_status(call)->clock_ms, call_wall_ms(call)) + ttl_ms;
+            token.expires_ms = token_clock_ms(call) + ttl_ms;
         call_write(call, command_encode_token(&token), on_created);
     } else {
         call_fail(call, &problem);
