@@ -143,8 +143,8 @@ TEST(json_that_only_reads_is_sent_without_an_idempotency_key)
 {
     static const char *const bodies[] = {
         "{\"if\":[{\"key\":\"a\",\"exists\":true}],\"then\":[{\"type\":\"get\",\"key\":\"a\"}]}",
-        "{\"then\":[{\"type\":\"list\",\"prefix\":\"\"}],\"else\":[{\"type\":\"add\",\"key\":\"a\"}"
-        "]}",
+        ("{\"then\":[{\"type\":\"list\",\"prefix\":\"\"}],"
+         "\"else\":[{\"type\":\"add\",\"key\":\"a\"}]}"),
         "no JSON",
     };
     open_a(PATIENT_MS);
