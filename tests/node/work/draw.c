@@ -24,7 +24,7 @@ struct credential draw_credential(struct draw *draw)
 {
     if (draw_flag(draw, "restricted"))
         return (struct credential){ CREDENTIAL_CERTIFICATE, .name = RESTRICTED_USER };
-    return (struct credential){ CREDENTIAL_UNCHECKED };
+    return (struct credential){ .kind = CREDENTIAL_UNCHECKED };
 }
 
 uint64_t draw_revision(struct draw *draw)
