@@ -102,7 +102,8 @@ def isolate(cgroup):
 
 
 def start_containerd():
-    write("/etc/cni/net.d/pods.conflist", {"cniVersion": "0.4.0", "name": "pods", "plugins": [
+    networks = os.path.abspath("networks") # not /etc/cni/net.d, where podman installs a network that would win
+    write(f"{networks}/pods.conflist", {"cniVersion": "0.4.0", "name": "pods", "plugins": [
         {"type": "ptp", "ipam": {"type": "host-local", "subnet": "10.244.0.0/24", "routes": [{"dst": "0.0.0.0/0"}]}}]})
     # The options for rootless containers also let it run where root may not limit memory or lower oom_score_adj.
     pathlib.Path("containerd.toml").write_text(f"""version = 2
@@ -113,6 +114,7 @@ def start_containerd():
         disable_apparmor = true
         [plugins."io.containerd.grpc.v1.cri".cni]
         bin_dir = "{os.path.dirname(shutil.which('ptp'))}"
+        conf_dir = "{networks}"
         """, "utf-8")
     start("containerd", "unshare", "--mount", "--propagation=unchanged", "sh", "-c",
           f"mount --make-rprivate /sys; umount {CGROUPS}/memory; exec containerd -c containerd.toml")
