@@ -195,7 +195,7 @@ class Run:
         min_rounds = max(min(ROUNDS_MIN, self.seconds / 4), self.seconds / 8 / PATIENCE) / self.round_scale
         while not self.problems and not self.pool.shared.problems:
             passed = time.monotonic() - begun
-            if passed > self.seconds and (self.rounds >= min_rounds and self.enough_leaders() or passed > 4 * self.seconds):
+            if passed > self.seconds and self.rounds >= min_rounds and (self.enough_leaders() or passed > 4 * self.seconds):
                 return
             self.abandon_lease()
             if self.backup:
